@@ -1292,6 +1292,11 @@ class Code:
         "the coordinator in {path} was started with  cluster start  (process {pid}), and  down  only stops a cluster that was started with  up",
         "the coordinator keeps running", "press Ctrl-C in the coordinator's terminal, or run  kill {pid}",
     )
+    NOT_ISOLATED: Final = _entry(
+        "SWL-630", WorkError, Exit.FAILED,
+        "the node {node} cannot isolate processes, and {detail}",
+        "nothing was started", "use another node, or accept the risk: set SWARM_ALLOW_UNISOLATED=true on {node} and restart its agent",
+    )
     HOOK_FAILED: Final = _entry(
         "SWL-640", WorkError, Exit.FAILED,
         "the {hook} failed: {detail}",

@@ -18,6 +18,7 @@ class WorkerFields(TypedDict, total=False):
     env: Mapping[str, object] | None
     files: AnyPath | Sequence[AnyPath] | Mapping[str, object] | None
     isolation: str | None
+    cloud_metadata: bool | None
     node_type: str | None
     priority: int | None
     resources: Mapping[str, str | float] | None

@@ -25,11 +25,18 @@ CLOSED_TO_SERVICE: Final = "engine-closed-to-service"
 CLOSED_TO_USER: Final = "engine-closed-to-user"
 #: The coordinator should keep the agent's log lines (``SWARM_LOG_EXPORT``).
 EXPORTS_LOGS: Final = "exports-logs"
+#: Processes could read all that the agent can, and the owner has not accepted that.
+UNISOLATED: Final = "unisolated"
+#: Processes see each other's command lines, and the owner has not accepted that.
+SHARES_PROC: Final = "shares-proc"
+#: All processes share a user that is blocked from the cloud's metadata service, so none can get access.
+METADATA_CLOSED: Final = "metadata-closed"
 
 CLOSED_ENGINES: Final = frozenset({CLOSED_TO_SERVICE, CLOSED_TO_USER})
 #: The facts that some workloads need of their node.
 PERMISSIONS: Final = frozenset({PRIVILEGED, HOST_PORTS, APART})
-FACTS: Final = PERMISSIONS | CLOSED_ENGINES | {UNGUARDED, MAPS_ROOT, EXPORTS_LOGS}
+_OF_SANDBOX: Final = frozenset({UNISOLATED, SHARES_PROC, METADATA_CLOSED})
+FACTS: Final = PERMISSIONS | CLOSED_ENGINES | _OF_SANDBOX | {UNGUARDED, MAPS_ROOT, EXPORTS_LOGS}
 
 
 class Agent(NamedTuple):

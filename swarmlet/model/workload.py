@@ -183,6 +183,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         volumes: Directories that outlive the replicas.
         schedule: The times of its runs, for ``cron``.
         isolation: How strictly the sandbox has to be enforced.
+        cloud_metadata: Whether it may reach the metadata service of its node's cloud.
         network: The networks that the workload reaches.
         container: How a container starts; without it the image decides, and nothing is sent.
         together: Whether it runs on one node with the rest of its application, in a network of their own.
@@ -276,6 +277,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     schedule: Any = None
     isolation: Annotated[Isolation, limits(flag="--isolation")] = Isolation.DEFAULT
     network: Annotated[Network, limits(flag="--network")] = Network.DEFAULT
+    cloud_metadata: Annotated[bool | UnsetType, limits(flag="--cloud-metadata")] = UNSET
     container: ContainerOptions | UnsetType = UNSET
     together: Together | UnsetType = UNSET
     service: Annotated[str | UnsetType, SET_BY_COORDINATOR] = UNSET
@@ -350,6 +352,7 @@ class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
     Attributes:
         lease_s: The coordinator stops the workload when its creator has not renewed it for so many seconds.
         one_per_core: Whether a node runs at most one replica for each of its cores.
+        restricted: Whether it is a process of a restricted user, which only nodes that isolate it may run.
     """
 
     name: str
@@ -362,6 +365,7 @@ class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
     schedule: Schedule | None = None
     lease_s: float | UnsetType = UNSET
     one_per_core: bool | UnsetType = UNSET
+    restricted: bool | UnsetType = UNSET
 
     @property
     def own_name(self) -> str:
@@ -411,6 +415,7 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
         spread_by=UNSET,
         guarded=UNSET,
         proxy=spec.proxy and Proxy(authority_root=spec.proxy.authority_root),
+        restricted=UNSET,
         lease_s=UNSET,
         one_per_core=UNSET,
     )
@@ -689,6 +694,8 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     kept: bool | UnsetType = UNSET
     order: StartOrder | UnsetType = UNSET
     at_once: int | UnsetType = UNSET
+    #: The names of its app's workloads, for a node that cannot isolate processes from other apps.
+    siblings: tuple[str, ...] | UnsetType = UNSET
     host_paths: dict[str, str] | UnsetType = UNSET
     file_capabilities: bool | UnsetType = UNSET
     keeps_container: bool | UnsetType = UNSET

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 #: Failures that may pass by themselves: an engine that starts late, a full disk, a used port, no process, an
 #: unplugged device, a permission that the owner may give again.
 PASSING: frozenset[str] = frozenset(
-    {*NODE_FAULTS, Code.PORT_IN_USE, Code.DEVICE_MISSING, Code.PRIVILEGED_NOT_ALLOWED}
+    {*NODE_FAULTS, Code.PORT_IN_USE, Code.DEVICE_MISSING, Code.PRIVILEGED_NOT_ALLOWED, Code.NOT_ISOLATED}
 )
 
 #: Failures of :meth:`Driver.prepare` that are no fault of the workload: all that this node lends is in use.
@@ -89,6 +89,10 @@ class Settings(NamedTuple):
     opens_ports: bool = True
     #: The port at which other nodes may connect.
     direct_port: int | None = None
+    #: Whether processes could read all that the agent can, and the owner has not accepted that.
+    is_unisolated: bool = False
+    #: Whether the agent blocks containers from the cloud's metadata service.
+    blocks_metadata: bool = False
 
 
 class Job(NamedTuple):

@@ -31,6 +31,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.kept_containers import hands_over, keeps_container
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
+from swarmlet.model.agent_facts import UNISOLATED
 from swarmlet.model.assignment_size import PART_BYTES, fits, size_of
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.states import TERMINAL, AssignmentState
@@ -126,11 +127,19 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
         published=published_targets(stored) or UNSET,
         kept=stored.logs is not None or UNSET,
         at_once=UNSET if member is None else tasks_at_once(member[1].facts),
+        siblings=_list_siblings(cluster, record.node_uid, stored.app) or UNSET,
         host_paths=host_paths(stored) or UNSET,
         file_capabilities=(stored.container and stored.container.file_capabilities) or UNSET,
         keeps_container=keeps_container(stored) or UNSET,
         hands_over=(record.stop and is_permitted and hands_over(cluster, record)) or UNSET,
     )
+
+
+def _list_siblings(cluster: ClusterState, node_uid: str, app: str) -> tuple[str, ...]:
+    """Return the names of an app's workloads, if the node needs them because it cannot isolate processes."""
+    if not app or UNISOLATED not in cluster.agent_of(node_uid).facts:
+        return ()
+    return tuple(sorted(row.spec.name for row in Dependencies(cluster, app).members))
 
 
 def _with_order(

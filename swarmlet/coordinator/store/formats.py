@@ -20,6 +20,8 @@ BASE_FORMAT: Final = 21
 ADDED: Final[Mapping[str, int]] = {
     "Port.from": 22,
     "WorkloadSpec.guarded": 22,
+    "WorkloadSpec.cloud_metadata": 22,
+    "WorkloadSpec.restricted": 22,
     "ContainerOptions.dns": 22,
     "ContainerOptions.dns_search": 22,
     "ContainerOptions.dns_opt": 22,

@@ -156,6 +156,7 @@ _ROWS: Final = (
     Key("volumes_from", method="_on_volumes_from"),
     Key("working_dir", to="container.directory", flags="workdir"),
     Key("x-backup", to="backup"),
+    Key("x-cloud_metadata", to="cloud_metadata"),
     Key("x-domain", silent=True),
     Key("x-domains", silent=True),
     Key("x-health", to="health"),

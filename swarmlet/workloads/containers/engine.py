@@ -90,6 +90,8 @@ class Engine:
         self._pull_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._repository_locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
         self._threads: ThreadPoolExecutor | None = None
+        #: Returns what has to hold while the container with an id is started.
+        self.cover_start: Callable[[str], AbstractAsyncContextManager[object]] = contextlib.nullcontext
         #: The bytes that have arrived of each image that is being pulled, and those that are known.
         self.progress: dict[str, tuple[int, int]] = {}
 
@@ -241,7 +243,7 @@ class Engine:
         Raises:
             SwarmletError: ``SWL-507`` with the engine's message.
         """
-        async with self._starts:
+        async with self._starts, self.cover_start(container_id):
             try:
                 await self.ask(f"/containers/{container_id}/start", "POST", limit_s=_START_S)
             except GoneError as failure:

@@ -263,6 +263,12 @@ def add_options(parser: Parser) -> None:
         help="none: disable networking; host: give a container the network of its node, if the owner allows"
         " it",
     )
+    add(
+        "--cloud-metadata",
+        action="store_true",
+        default=None,
+        help="let the workload reach the cloud's metadata service, which has the machine's credentials",
+    )
     _add_health(parser)
     add(
         "--stop-grace",

@@ -156,10 +156,10 @@ def _is_everywhere(spec: WorkloadSpec) -> bool:
 
 
 def changed_fields(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[str]:
-    """Yield a description of each changed field, except the number of replicas."""
+    """Yield a description of each changed field, except the number of replicas and who deployed it."""
     for name in WorkloadSpec.__struct_fields__:
         old, new = getattr(before, name), getattr(after, name)
-        if name != "replicas" and old != new:
+        if name not in {"replicas", "restricted"} and old != new:
             describe = _DESCRIBE.get(name)
             yield describe(before, after) if describe else _change_text(name, old, new)
 
