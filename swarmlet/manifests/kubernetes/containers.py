@@ -7,6 +7,7 @@ from typing import Final
 
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.drafts import Draft
+from swarmlet.manifests.kubernetes.hooks import set_hooks
 from swarmlet.manifests.kubernetes.mounts import set_mounts
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
@@ -36,6 +37,7 @@ def set_container(draft: Draft) -> None:
     set_program(draft)
     _set_resources(draft)
     set_health(draft)
+    set_hooks(draft)
     set_mounts(draft)
 
 

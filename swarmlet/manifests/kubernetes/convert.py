@@ -254,4 +254,4 @@ def _check_claim(spec: Part) -> None:
         spec.at("volumeMode").refuse("block volumes are not supported: write Filesystem")
     for name in ("dataSource", "dataSourceRef", "selector", "volumeName"):
         if spec.at(name):
-            spec.at(name).warn(f"is ignored: {tables.KINDS['PersistentVolume'].row.text}")
+            spec.at(name).refuse(tables.KINDS["PersistentVolume"].row.text, name, has_data=True)

@@ -1,14 +1,22 @@
-"""Warns of fields that hold only with some values, or beside some others. Pure."""
+"""Finds the fields that hold only with some values, or beside some others. Pure.
+
+One that would change data, access or results is refused, and any other gets a warning.
+"""
 
 from __future__ import annotations
 
+from typing import Final
+
 from swarmlet.manifests.kubernetes import tables
-from swarmlet.manifests.kubernetes.object_reader import Part, Topic
+from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
+
+#: The classes of runtimes that isolate a container no more than an engine's default one.
+_PLAIN_RUNTIMES: Final = frozenset({"crun", "nvidia", "runc"})
 
 
 def warn_of_differences(pod: Pod) -> None:
-    """Warn of all that a pod asks for, and that its workloads do otherwise."""
+    """Warn of all that a pod asks for and its workloads do otherwise, or refuse it."""
     _of_order(pod)
     _of_deadlines(pod)
     _of_node(pod.spec)
@@ -17,7 +25,11 @@ def warn_of_differences(pod: Pod) -> None:
         _of_group(pod, container)
         for port in container.at("ports").items():
             if port.at("hostPort") and port.at("hostIP").text() not in {"", "0.0.0.0"}:  # noqa: S104 - compared
-                port.at("hostIP").warn("is ignored: the port opens on all addresses of the node")
+                port.at("hostIP").refuse("the port would open on all addresses of the node", "hostIP")
+    for owner in (pod.spec, *pod.containers, *pod.steps):
+        for name in ("seccompProfile", "appArmorProfile"):
+            if (profile := owner.at("securityContext", name)).at("type").text() == "Localhost":
+                profile.refuse("the container would run with the engine's default profile instead", name)
     for owner in (pod.spec, *pod.containers, *pod.steps) if pod.is_process else ():
         for field in filter(
             None, map(owner.at, ("securityContext", "workingDir", "hostname", "hostAliases"))
@@ -29,10 +41,9 @@ def _of_order(pod: Pod) -> None:
     spec = pod.controller
     rolling = (spec.at("strategy") or spec.at("updateStrategy")).at("rollingUpdate")
     if rolling.at("partition").quiet().whole():
-        rolling.at("partition").warn(
-            "is ignored: an update replaces all pods, from 0 upwards; to test a change first, use a second "
-            "StatefulSet",
-            Topic.NO_PARTITION,
+        rolling.at("partition").refuse(
+            "an update would replace all pods: to test a change first, use a second StatefulSet",
+            "partition",
         )
     if rolling.at("maxSurge").text() in {"0", "0%"} and pod.key.kind == "Deployment":
         rolling.at("maxSurge").warn(
@@ -66,13 +77,17 @@ def _of_deadlines(pod: Pod) -> None:
 
 
 def _of_node(spec: Part) -> None:
-    if spec.at("runtimeClassName").text() not in {"", tables.PROCESS}:
-        spec.at("runtimeClassName").warn(
-            "is ignored: containers use the default runtime of the node's container engine"
-        )
+    runtime, default = (
+        spec.at("runtimeClassName"),
+        "containers use the default runtime of the node's container engine",
+    )
+    if runtime.text() in _PLAIN_RUNTIMES:
+        runtime.warn(f"is ignored: {default}")
+    elif runtime.text() not in {"", tables.PROCESS}:
+        runtime.refuse(f"{default}, which may isolate them less", "runtimeClassName")
     if spec.at("hostUsers").text() == "false":
-        spec.at("hostUsers").warn(
-            "is ignored: user namespaces are used only if the node's container engine is configured for them"
+        spec.at("hostUsers").refuse(
+            "user namespaces are used only if the node's container engine is configured for them", "hostUsers"
         )
     if preferred := spec.at("affinity", "nodeAffinity", "preferredDuringSchedulingIgnoredDuringExecution"):
         preferred.warn("is ignored: any suitable node may be chosen; to restrict the nodes, use nodeSelector")

@@ -42,7 +42,6 @@ class Topic(enum.Enum):
 
     OTHER = enum.auto()
     NO_PODS_YET = enum.auto()  # kubectl may send the pods of a Service after it
-    NO_PARTITION = enum.auto()  # repeated at each change, since each is meant for only some pods
     OLD_POD_FIRST = enum.auto()  # repeated at each change of a pod, since each costs requests
     UNSHARED_CLAIM = enum.auto()  # two mounts of one claim would not see the same files
 
@@ -231,7 +230,7 @@ class Part(NamedTuple):
         self.remarks.refusals.append(Remark(self.path, text, topic=Topic.UNSHARED_CLAIM))
 
     def warn(self, text: str, topic: Topic = Topic.OTHER) -> None:
-        """Warn of the value."""
+        """Warn of a harmless difference; one that changes data, access or results is refused instead."""
         self.remarks.warnings.append(Remark(self.path, text, topic=topic))
 
     def wait(self, missing: str, secret: str = "") -> None:

@@ -90,8 +90,9 @@ def _set_tasks(draft: Draft) -> None:
     if pod.key.kind == "Job":
         draft.put("parallel", job.at("parallelism").whole() or 1, job.at("parallelism"))
     if job.at("completionMode").choice("NonIndexed", "Indexed") == "Indexed":
-        job.at("completionMode").warn(
-            "each task gets its index in $SWARM_INDEX, not in $JOB_COMPLETION_INDEX"
+        job.at("completionMode").refuse(
+            "tasks do not get $JOB_COMPLETION_INDEX: read $SWARM_INDEX instead, and remove this field",
+            "completionMode",
         )
 
 
@@ -237,8 +238,8 @@ def _affinity(affinity: Part) -> Iterator[tuple[str, str, Part]]:
     required = affinity.at("nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
     terms = required.at("nodeSelectorTerms").items()
     if terms[1:]:
-        required.warn(
-            "is ignored: alternative terms are not supported; give the nodes a label, and use nodeSelector"
+        required.refuse(
+            "alternative terms are not supported: give the nodes a label, and use nodeSelector", "affinity"
         )
         return
     matches = (term.at(name) for term in terms for name in ("matchExpressions", "matchFields"))
@@ -249,8 +250,13 @@ def _affinity(affinity: Part) -> Iterator[tuple[str, str, Part]]:
             yield from ((label, "!=", value) for value in values)
         elif operator in {"In", "Exists"} and not values[1:]:
             yield label, "==", values[0]
-        else:
+        elif label.removeprefix("beta.") in {
+            "kubernetes.io/arch",
+            "kubernetes.io/os",
+        }:  # its image decides too
             condition.warn("is ignored: a constraint can have only one value; use nodeSelector")
+        else:
+            condition.refuse("a constraint can have only one value: use nodeSelector", "affinity")
 
 
 # ---- the network
@@ -270,10 +276,21 @@ def _set_network(draft: Draft) -> None:
     for alias in spec.at("hostAliases").items():
         for name in alias.at("hostnames").texts():
             draft.enter("container.hosts", name, alias.at("ip").required().text(), alias)
+    _set_dns(draft)
     for setting in spec.at("securityContext", "sysctls").items():
         draft.enter("container.sysctls", setting.at("name").text(), setting.at("value").text(), setting)
     if draft.sources.namespace.is_together(pod):
         _set_together(draft)
+
+
+def _set_dns(draft: Draft) -> None:
+    """Give a pod its own DNS servers if it asks for those alone."""
+    config = draft.pod.spec.at("dnsConfig")
+    if draft.pod.spec.at("dnsPolicy").text() == "None":
+        draft.put("container.dns", config.at("nameservers").required().texts(), config)
+        draft.put("container.dns_search", config.at("searches").texts(), config)
+    elif config:
+        config.warn("is ignored without  dnsPolicy: None: containers use the DNS servers of their node")
 
 
 def _set_together(draft: Draft) -> None:

@@ -13,7 +13,8 @@ from swarmlet.manifests.kubernetes.ingress_annotations import read_networks
 from swarmlet.manifests.kubernetes.names import Key, host_names, is_usable_ip, service_variables
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
-from swarmlet.model.admission import PRIVATE, Clients
+from swarmlet.model.address import is_ip
+from swarmlet.model.admission import PRIVATE, Clients, is_among
 from swarmlet.model.network_spec import MOST_SERVICE_PORTS
 
 _PORTS: Final = range(1, 65536)
@@ -162,7 +163,13 @@ def read_clients(top: Part) -> Clients:
     marks = (
         f"{name[:320]}={entry.text()[:40]}".lower() for name, entry in annotations.quiet().entries().items()
     )
-    return PRIVATE if any(re.search(_INTERNAL, mark) for mark in marks) else ()
+    address = top.quiet().at("spec", "loadBalancerIP").text()
+    return (
+        PRIVATE
+        if (is_ip(address) and is_among(address, PRIVATE))
+        or any(re.search(_INTERNAL, mark) for mark in marks)
+        else ()
+    )
 
 
 def _port_name(port: Part) -> str:

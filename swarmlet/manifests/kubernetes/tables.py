@@ -61,7 +61,10 @@ KINDS: Final[Mapping[str, KindRow]] = {
     "RoleBinding": KindRow(_RBAC, _NO_API),
     "ClusterRole": KindRow(_RBAC, _NO_API),
     "ClusterRoleBinding": KindRow(_RBAC, _NO_API),
-    "PersistentVolume": KindRow("", _ON_NODES),
+    "PersistentVolume": KindRow(
+        "",
+        _refused("a claim gets an empty volume on its node, not this storage: copy data in with  kubectl cp"),
+    ),
     "StorageClass": KindRow("storage.k8s.io", _ON_NODES),
     "ResourceQuota": KindRow("", _NO_QUOTA),
     "LimitRange": KindRow("", _NO_QUOTA),
@@ -115,8 +118,8 @@ _REPLICATED: Final[Mapping[str, Row]] = {
     **_silent("selector template revisionHistoryLimit"),
 }
 _STRATEGY: Final = _kept(
-    "`update`: `maxUnavailable` and `Recreate` apply, and a failed update pauses; `partition` and "
-    "`maxSurge` get a warning"
+    "`update`: `maxUnavailable` and `Recreate` apply, and a failed update pauses; `maxSurge` gets a "
+    "warning, and `partition` is refused"
 )
 JOB: Final[Mapping[str, Row]] = {
     "completions": _kept("`count`"),
@@ -127,9 +130,10 @@ JOB: Final[Mapping[str, Row]] = {
         "`deadline`, for each attempt of each task; you get a warning if the Job can take longer"
     ),
     "suspend": _kept("nothing runs"),
-    "completionMode": _kept("a task finds its number in `$SWARM_INDEX`"),
+    "completionMode": _kept("`Indexed` is refused; every task finds its number in `$SWARM_INDEX`"),
+    "podFailurePolicy": _refused("every failed task is retried: use  backoffLimit: 0  to retry none"),
     **dict.fromkeys(
-        ("podFailurePolicy", "successPolicy", "maxFailedIndexes"),
+        ("successPolicy", "maxFailedIndexes"),
         _warned("a Job succeeds only when all its tasks succeed"),
     ),
     "ttlSecondsAfterFinished": _warned("a finished Job is kept for a week, or until you delete it"),
@@ -151,7 +155,7 @@ CONTROLLERS: Final[Mapping[str, Mapping[str, Row]]] = {
         "updateStrategy": _STRATEGY,
         "volumeClaimTemplates": _kept("`volumes`: each replica has its own"),
         "serviceName": _kept("each replica also resolves as `NAME-0.SERVICE`, for any of its Services"),
-        "ordinals": _warned("replicas are always numbered from 0"),
+        "ordinals": _refused("replicas are always numbered from 0: remove this field"),
         "podManagementPolicy": _kept(
             "pods start at once, as with `Parallel`; another policy gets a warning if there are several "
             "replicas"
@@ -195,18 +199,22 @@ POD: Final[Mapping[str, Row]] = {
     "terminationGracePeriodSeconds": _kept("`stop_grace`"),
     "nodeSelector": _kept("`constraints` on labels, the architecture and the name of a node"),
     "nodeName": _kept("a constraint"),
-    "affinity": _kept("`constraints`, if `nodeAffinity` has exactly one required term; otherwise a warning"),
+    "affinity": _kept(
+        "`constraints`, if `nodeAffinity` has exactly one required term; otherwise it is refused"
+    ),
     "hostname": _kept("`container.hostname`; without it, and in a StatefulSet, the name of the pod"),
     "hostAliases": _kept("`container.hosts`"),
     "hostNetwork": _kept("`network: host`, if the node's owner allows it"),
-    "runtimeClassName": _kept(f"with `{PROCESS}`, `command` and `args` run as a process; else a warning"),
+    "runtimeClassName": _kept(
+        f"with `{PROCESS}`, `command` and `args` run as a process; a sandbox such as `gvisor` is refused"
+    ),
     "imagePullSecrets": _warned(
         "the cluster stores one login per registry; to set it, run  stratoswarm secret set registry/HOST"
     ),
     "serviceAccountName": _NO_API,
     "priorityClassName": KINDS["PriorityClass"].row,
     "topologySpreadConstraints": _kept("`spread_by`, by each `topologyKey`; `DoNotSchedule` gets a warning"),
-    "dnsConfig": _warned("containers use the DNS servers of their node"),
+    "dnsConfig": _kept("`container.dns` and `container.dns_search` with `dnsPolicy: None`; else a warning"),
     "subdomain": _kept("a pod resolves as `HOSTNAME.SERVICE` for each of its headless Services"),
     "resources": _warned("limits apply per container, not per pod"),
     "shareProcessNamespace": _ALONE,
@@ -221,15 +229,15 @@ POD: Final[Mapping[str, Row]] = {
     "enableServiceLinks": _kept(
         "`NAME_SERVICE_HOST`, `NAME_SERVICE_PORT` and `..._PORT_NAME`, but no `NAME_PORT`"
     ),
-    "dnsPolicy": _warned("containers use the DNS servers of their node", "ClusterFirst", "Default"),
-    "hostUsers": _kept("the node's container engine decides; `false` gets a warning"),
+    "dnsPolicy": _warned("containers use the DNS servers of their node", "ClusterFirst", "Default", "None"),
+    "hostUsers": _kept("the node's container engine decides; `false` is refused"),
     "os": _warned("only Linux containers are supported", "linux"),
     "overhead": _warned("limits apply per container, not per pod"),
     "priority": KINDS["PriorityClass"].row._replace(holds=("0",)),
     "readinessGates": _warned("only a pod's probes decide whether it is ready"),
     "schedulerName": _warned("the cluster always uses its own scheduler", "default-scheduler"),
-    "schedulingGates": _warned(
-        "the pod starts immediately; to hold a workload back, use  replicas: 0  or  suspend"
+    "schedulingGates": _refused(
+        "the pod would start immediately; to hold a workload back, use  replicas: 0  or  suspend"
     ),
     "setHostnameAsFQDN": _warned("the host name never includes a domain"),
     "tolerations": _kept("nodes have no taints; `tolerationSeconds` gets a warning"),
@@ -261,7 +269,7 @@ CONTAINER: Final[Mapping[str, Row]] = {
     "startupProbe": _kept("`health.start`"),
     "volumeMounts": _kept("see below"),
     "securityContext": _kept("see below"),
-    "lifecycle": _warned("postStart and preStop hooks are not run"),
+    "lifecycle": _kept("`container.post_start` and `container.pre_stop`, for `exec`; `httpGet` is refused"),
     "volumeDevices": _refused("block volumes are not supported: use  devices  in a deploy file"),
     "imagePullPolicy": _warned(
         "a node pulls an image only if it is missing; to pull a newer image, run  stratoswarm deploy --pull",
@@ -272,6 +280,16 @@ CONTAINER: Final[Mapping[str, Row]] = {
     "terminationMessagePath": _NO_MESSAGE,
     "terminationMessagePolicy": _NO_MESSAGE,
     **_silent("name"),
+}
+
+LIFECYCLE: Final[Mapping[str, Row]] = {
+    "stopSignal": _warned("the image's stop signal applies"),
+    **_silent("postStart preStop"),
+}
+HOOK: Final[Mapping[str, Row]] = {
+    "sleep": _warned("a pod gets no new connections from the moment that it stops"),
+    **dict.fromkeys(("httpGet", "tcpSocket"), _refused("a hook can only run a command: use  exec")),
+    **_silent("exec"),
 }
 
 PROBE: Final[Mapping[str, Row]] = {
@@ -363,7 +381,9 @@ SERVICE: Final[Mapping[str, Row]] = {
         "the Service's name resolves to this host's IPv4 address, or to the Service with that name"
     ),
     "externalIPs": _warned("to open ports on the coordinator, use type LoadBalancer"),
-    "loadBalancerIP": _warned("ports always open on the coordinator's addresses"),
+    "loadBalancerIP": _warned(
+        "ports open on the coordinator's addresses; with a private address, only to private clients"
+    ),
     "loadBalancerSourceRanges": _kept(
         "`from` of its published ports; `0.0.0.0/0` opens them to the internet on every coordinator"
     ),

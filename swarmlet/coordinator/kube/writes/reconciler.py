@@ -154,9 +154,6 @@ class Reconciler:
         if before is not None and result.warnings:
             unchanged = self._options._replace(edited=())
             known = (await asyncio.to_thread(converted, self._before, [key], unchanged))[key].warnings
-            known = tuple(
-                remark for remark in known if not (is_changed and remark.topic is Topic.NO_PARTITION)
-            )
             if key in self._options.edited:
                 known = tuple(remark for remark in known if remark.topic is not Topic.OLD_POD_FIRST)
         news = (item for item in result.warnings if item not in known and item.topic is not Topic.NO_PODS_YET)

@@ -21,28 +21,24 @@ def warned(*objects: Object) -> list[str]:
 @pytest.mark.parametrize(
     ("kind", "place", "around", "field", "differs", "holds"),
     [
-        ("StatefulSet", "spec", "updateStrategy: {rollingUpdate: {%s}}", "partition", "2", "0"),
         ("StatefulSet", "spec", "replicas: 2, %s", "podManagementPolicy", "null", "Parallel"),
         ("StatefulSet", "spec", "%s", "persistentVolumeClaimRetentionPolicy", "{a: Delete}", "{a: Retain}"),
         ("Deployment", "spec", "strategy: {rollingUpdate: {%s}}", "maxSurge", "0", "1"),
         ("Job", "spec", "%s", "activeDeadlineSeconds", "9", "9, backoffLimit: 0"),
         ("Job", "spec", "%s", "ttlSecondsAfterFinished", "0", "null"),
         ("Deployment", "pod", "%s", "activeDeadlineSeconds", "9", "null"),
-        ("Deployment", "pod", "%s", "schedulingGates", "[{name: later}]", "[]"),
-        ("Deployment", "pod", "%s", "runtimeClassName", "gvisor", "swarmlet-process"),
-        ("Deployment", "pod", "%s", "hostUsers", "false", "true"),
-        ("Deployment", "pod", "%s", "dnsPolicy", "None", "ClusterFirst"),
+        ("Deployment", "pod", "%s", "runtimeClassName", "nvidia", "swarmlet-process"),
+        ("Deployment", "pod", "%s", "dnsPolicy", "ClusterFirstWithHostNet", "ClusterFirst"),
         ("Deployment", "pod", "securityContext: {runAsUser: 5, runAsGroup: 5, %s}", "fsGroup", "6", "5"),
         (
             "Job",
             "pod",
             "securityContext: {%s}",
             "seccompProfile",
-            "{type: Localhost}",
+            "{type: Unconfined}",
             "{type: RuntimeDefault}",
         ),
         ("Job", "container", "%s", "imagePullPolicy", "Always", "IfNotPresent"),
-        ("Job", "container", "ports: [{containerPort: 80, hostPort: 80, %s}]", "hostIP", "127.0.0.1", "''"),
         ("Deployment", "container", f"readinessProbe: {{{PROBE}, %s}}", "initialDelaySeconds", "600", "0"),
         ("Deployment", "container", f"readinessProbe: {{{PROBE}, %s}}", "successThreshold", "3", "1"),
         (
@@ -72,6 +68,58 @@ def test_a_field_is_warned_of_only_with_a_value_that_does_not_hold(
     for value, expected in ((differs, [field]), (holds, [])):
         parts = {"container": "args: [serve]", place: around % f"{field}: {value}"}
         assert warned(workload(kind=kind, **parts)) == expected
+
+
+REQUIRED = (
+    "affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [%s]}}}"
+)
+
+
+@pytest.mark.parametrize(
+    ("kind", "place", "text", "word"),
+    [
+        ("StatefulSet", "spec", "updateStrategy: {rollingUpdate: {partition: 2}}", "partition"),
+        ("StatefulSet", "spec", "ordinals: {start: 1}", "ordinals"),
+        ("Job", "spec", "completionMode: Indexed", "completionMode"),
+        ("Job", "spec", "podFailurePolicy: {rules: [{action: FailJob}]}", "podFailurePolicy"),
+        ("Job", "pod", "schedulingGates: [{name: later}]", "schedulingGates"),
+        ("Job", "pod", "runtimeClassName: gvisor", "runtimeClassName"),
+        ("Job", "pod", "hostUsers: false", "hostUsers"),
+        ("Job", "pod", "securityContext: {seccompProfile: {type: Localhost}}", "seccompProfile"),
+        (
+            "Job",
+            "pod",
+            REQUIRED % "{matchExpressions: [{key: site, operator: In, values: [a, b]}]}",
+            "affinity",
+        ),
+        ("Job", "container", "ports: [{containerPort: 80, hostPort: 80, hostIP: 127.0.0.1}]", "hostIP"),
+        ("Job", "container", "lifecycle: {preStop: {httpGet: {port: 80}}}", "httpGet"),
+    ],
+)
+def test_a_field_that_changes_data_access_or_results_is_refused_unless_it_is_left_out(
+    kind, place, text, word
+) -> None:
+    manifest = workload(kind=kind, **{place: text})
+    assert [remark.offered for remark in converted(manifest).refusals] == [word]
+    assert converted(manifest, without=[word]).is_ready
+
+
+def test_a_claim_does_not_start_empty_in_place_of_existing_storage() -> None:
+    claims = (
+        made("PersistentVolumeClaim", "data", f"spec: {{{text}}}")
+        for text in ("volumeName: nas", "dataSource: {name: a}")
+    )
+    for manifest in (*claims, made("PersistentVolume", "nas", "spec: {nfs: {path: /films}}")):
+        assert "a claim gets an empty volume" in converted(manifest).refusals[0].text
+
+
+def test_hooks_and_own_dns_servers_reach_the_container() -> None:
+    hooks = "lifecycle: {postStart: {exec: {command: [warm]}}, preStop: {exec: {command: [save, all]}}}"
+    dns = "dnsPolicy: None, dnsConfig: {nameservers: [9.9.9.9], searches: [home.arpa]}"
+    result = converted(workload(container=hooks, pod=dns))
+    options = result.workloads[0].container
+    assert [hook.command for hook in options.post_start + options.pre_stop] == [("warm",), ("save", "all")]
+    assert (options.dns, options.dns_search, result.warnings) == (("9.9.9.9",), ("home.arpa",), ())
 
 
 def test_a_service_is_warned_of_what_its_name_does_not_do() -> None:

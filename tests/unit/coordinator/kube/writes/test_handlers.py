@@ -371,7 +371,9 @@ async def test_an_undo_of_an_unfinished_update_is_a_revert_and_repeats_no_warnin
         first = workload(pod={"schedulerName": "a"}, env=[{"name": "A", "value": "b"}])
         assert "schedulerName" in (await kube.create(first)).warnings
         before = kube.spec()
-        changed = await kube.ok("PATCH", "Deployment/web", of_container(args=["false"], lifecycle={"a": "b"}))
+        changed = await kube.ok(
+            "PATCH", "Deployment/web", of_container(args=["false"], lifecycle={"stopSignal": "SIGINT"})
+        )
         assert ("schedulerName" in changed.warnings, "lifecycle" in changed.warnings) == (False, True)
         assert (await kube.ok("PATCH", "Deployment/web/scale", {"spec": {"replicas": 2}})).warnings == ""
         undo = [{"op": "replace", "path": "/spec/template", "value": first["spec"]["template"]}]
