@@ -24,6 +24,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.domains import proxy_node
 from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.replicas import is_well
+from swarmlet.coordinator.state.unguarded import list_unguarded
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
@@ -172,6 +173,14 @@ class PortProxy:
         }
 
     def notes(self) -> list[Note]:
+        """Return the notes of workloads that are open unasked, and of machines that are nearly full."""
+        proxy = next((row.spec.proxy for row in self.proxies()), None)
+        return [*list_unguarded(self._cluster, proxy, self._bind, self._is_only_here), *self._list_full()]
+
+    def _is_only_here(self, workload_id: str) -> bool:
+        return not self.relays() and all(map(self._is_here, self._cluster.replicas(workload_id).homes))
+
+    def _list_full(self) -> list[Note]:
         """Return a warning for the coordinator and each node that can hardly take further connections."""
         holders = [("the coordinator", self.acceptor.shares, self.acceptor.limit, _MORE_ROOM)]
         for node_uid, shares in self.connections.shares.items():

@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from swarmlet.manifests.domains import find_wrong_client
 from swarmlet.model import window
 from swarmlet.model.address import is_ip
+from swarmlet.model.admission import find_wrong_client
 from swarmlet.model.cron import read
 from swarmlet.model.names import is_node_name
 from swarmlet.model.paths import from_root, is_in

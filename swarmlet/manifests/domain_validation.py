@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from swarmlet.manifests.contradictions import FieldFault
-from swarmlet.manifests.domains import find_wrong_client, port_choices
+from swarmlet.manifests.domains import port_choices
+from swarmlet.model.admission import find_wrong_client
 from swarmlet.model.names import few
 from swarmlet.model.network_spec import Domain, is_private
 from swarmlet.model.spec import Isolation, Mode, Network

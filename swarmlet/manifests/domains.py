@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from typing import Final
 
 from msgspec.structs import replace
 
 from swarmlet.manifests import body
 from swarmlet.model.address import is_ip
-from swarmlet.model.admission import WORDS
 from swarmlet.model.network_spec import DOMAIN, Domain, is_private
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
@@ -98,20 +96,6 @@ def normal_path(text: str, *, exact: bool = False) -> str:
             f"{path[:60]!r} is not a plain path", "/admin, which includes all paths below it"
         )
     return path
-
-
-def is_network(text: str) -> bool:
-    """Return whether a text is an IP address, or one with the length of its prefix."""
-    address, slash, bits = text.partition("/")
-    if "%" in address or not is_ip(address):
-        return False
-    most = 128 if ":" in address else 32
-    return not slash or (re.match(r"(0|[1-9][0-9]{0,2})\Z", bits) is not None and int(bits) <= most)
-
-
-def find_wrong_client(clients: Iterable[str]) -> str | None:
-    """Return the first entry of a ``from`` list that is no IP address, no network and no known word."""
-    return next((text for text in clients if text not in WORDS and not is_network(text)), None)
 
 
 def port_choices(request: SubmitRequest) -> list[int]:

@@ -6,6 +6,7 @@ The client's address decides, never the machine's: behind a cloud's NAT, a publi
 from __future__ import annotations
 
 import functools
+import re
 from collections.abc import Iterable
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from typing import Final
@@ -52,6 +53,20 @@ def choose_port_clients(port: Port, *, is_guarded: bool, runs_here: bool) -> Cli
 def choose_domain_clients(domain: Domain, proxy: Proxy, *, is_guarded: bool) -> Clients:
     """Return the clients that a domain admits; ``is_guarded`` is the field ``guarded`` of its workload."""
     return domain.visitors or (PRIVATE if is_guarded and proxy.is_private(domain.name) else ANYONE)
+
+
+def is_network(text: str) -> bool:
+    """Return whether a text is an IP address, or one with the length of its prefix."""
+    address, slash, bits = text.partition("/")
+    if "%" in address or not is_ip(address):
+        return False
+    most = 128 if ":" in address else 32
+    return not slash or (re.match(r"(0|[1-9][0-9]{0,2})\Z", bits) is not None and int(bits) <= most)
+
+
+def find_wrong_client(clients: Iterable[str]) -> str | None:
+    """Return the first entry of a ``from`` list that is no IP address, no network and no known word."""
+    return next((text for text in clients if text not in WORDS and not is_network(text)), None)
 
 
 def expand_words(clients: Clients) -> list[str]:

@@ -160,7 +160,7 @@ def _listed(text: str) -> tuple[str, ...]:
 
 
 def _networks(text: str) -> tuple[str, ...]:
-    from swarmlet.manifests.domains import is_network  # noqa: PLC0415 - only for this option
+    from swarmlet.model.admission import is_network  # noqa: PLC0415 - only for this option
 
     for word in _listed(text):
         if not is_network(word) or word.endswith("/0"):

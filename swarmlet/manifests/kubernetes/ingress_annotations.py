@@ -6,8 +6,9 @@ import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from swarmlet.manifests.domains import USUAL_ENTRY_POINTS, is_network
+from swarmlet.manifests.domains import USUAL_ENTRY_POINTS
 from swarmlet.manifests.kubernetes.object_reader import Part
+from swarmlet.model.admission import is_network
 from swarmlet.model.network_spec import Upstream
 
 #: The protocols that annotations and ``appProtocol`` name, in small letters.
