@@ -1294,8 +1294,8 @@ class Code:
     )
     NOT_ISOLATED: Final = _entry(
         "SWL-630", WorkError, Exit.FAILED,
-        "the node {node} cannot isolate processes, and {detail}",
-        "nothing was started", "use another node, or accept the risk: set SWARM_ALLOW_UNISOLATED=true on {node} and restart its agent",
+        "the node {node} cannot isolate processes, and {detail} (SWARM_ALLOW_UNISOLATED=true on the node accepts that)",
+        "nothing was started", "run one of the two on another node, or set that variable on {node} and restart its agent",
     )
     HOOK_FAILED: Final = _entry(
         "SWL-640", WorkError, Exit.FAILED,

@@ -61,6 +61,7 @@ def contradictions(request: SubmitRequest) -> Iterator[FieldFault]:
     yield from _window(request)
     yield from _network(request)
     yield from _host_network(request)
+    yield from _cloud_metadata(request)
     yield from _host_access(request)
     yield from _schedule(request)
     yield from _together(request)
@@ -225,6 +226,12 @@ def _network(request: SubmitRequest) -> Iterator[FieldFault]:
             f"{field} cannot be combined with network: none, because nothing can connect to the workload",
             "health: {command: [...]}, and no ports",
         )
+
+
+def _cloud_metadata(request: SubmitRequest) -> Iterator[FieldFault]:
+    if request.cloud_metadata and (request.isolation is Isolation.STRICT or request.network is Network.NONE):
+        other = "network: none" if request.network is Network.NONE else "isolation: strict"
+        yield FieldFault("cloud_metadata", f"cannot be combined with {other}", "remove one of them")
 
 
 def _host_network(request: SubmitRequest) -> Iterator[FieldFault]:

@@ -76,6 +76,7 @@ class SubmitRequest(WorkloadFields, frozen=True, kw_only=True, omit_defaults=Tru
             "secret_files": both | files if both else self.secret_files,
             "secret_env": self.secret_env or msgspec.UNSET,
             "domains": self.domains or msgspec.UNSET,
+            "cloud_metadata": self.cloud_metadata or msgspec.UNSET,
             "spread_by": self.spread_by or msgspec.UNSET,
             "outputs": self.outputs or msgspec.UNSET,
             "before": self.steps() or msgspec.UNSET,
