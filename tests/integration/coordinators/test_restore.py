@@ -186,7 +186,7 @@ def test_a_backup_goes_through_a_pipe_and_nobody_is_asked_where_nobody_is(world:
     program = BIN / "stratoswarm"
     piped = (
         f"{program} cluster backup - {place} {secret} |"
-        f" {program} cluster restore - {secret} --data-dir {world.directory}/copy"
+        f" {program} cluster restore - --trial {secret} --data-dir {world.directory}/copy"
     )
     done = subprocess.run(["sh", "-c", piped], capture_output=True, text=True, check=True)
     assert done.stdout.strip() == world.ask("/v1/cluster")["cluster_id"]
