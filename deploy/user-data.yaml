@@ -61,12 +61,13 @@ write_files:
       PrivateTmp=yes
       PrivateDevices=yes
       ProtectClock=yes
-      ProtectHostname=yes
-      ProtectKernelLogs=yes
       ProtectKernelModules=yes
-      ProtectKernelTunables=yes
+      ReadOnlyPaths=/sys
+      ReadWritePaths=-/sys/fs/cgroup
+      CapabilityBoundingSet=CAP_NET_ADMIN
+      AmbientCapabilities=CAP_NET_ADMIN
       LockPersonality=yes
-      RestrictNamespaces=user mnt
+      RestrictNamespaces=user mnt pid
       RestrictRealtime=yes
       RestrictSUIDSGID=yes
       RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK

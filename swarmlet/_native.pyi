@@ -1069,6 +1069,9 @@ def spawn(
     covers: Sequence[tuple[str, str]] = (),
     writable: Sequence[str] = (),
     readable: Sequence[str] = (),
+    hidden: Sequence[str] = (),
+    names: Sequence[str] = (),
+    session_sockets: tuple[bool, bool] = (False, False),
     cgroup: str | None = None,
     engines: Sequence[str] = (),
     offline: bool = False,
@@ -1098,10 +1101,16 @@ def spawn(
         gid: Group to run as; the number of ``uid`` when ``None``.
         groups: Further groups of ``uid``; it has no others.
         temporary: Its own directory for temporary files. With a ``uid`` of its own it finds this as ``/tmp`` and has
-            shared memory and terminals of its own, where the agent may make mounts (:attr:`Process.places`).
+            shared memory and terminals of its own, where the agent may make mounts (:attr:`Process.places`), and
+            its own ``/proc`` where :func:`has_own_processes` says so.
         covers: Files that it finds in place of others there, each with the path that it covers.
         writable: Files and directories, devices too, that it may write beside its own.
         readable: Files and directories that it may read and run: the system's, and what ``argv`` needs itself.
+        hidden: Paths without links that mounts hide from a process of the agent's own user, where Landlock cannot close
+            their files and sockets. What it may write or read in them stays visible.
+        names: Other names of files that it may use; the links on their way stay visible.
+        session_sockets: Whether the session of the agent's user has sockets with a path, and whether it has abstract
+            ones. A process of that user may make no unix socket if nothing else keeps it from them.
         cgroup: Name of a control group to make, below the agent's own or, in a unit of systemd, beside it; its first
             part begins with ``swarmlet``, it is removed when the process ends, and what an earlier agent left in it
             is killed.
@@ -1124,6 +1133,9 @@ def enforcement() -> dict[str, str]:
     In a unit of systemd that may make control groups this process goes to one of its own, ``swarmlet-agent``, below
     the unit's: what bounds the unit then bounds its workloads too. :class:`Guard` and :func:`spawn` do the same.
     """
+
+def has_own_processes() -> bool:
+    """Whether each workload gets its own process numbers and ``/proc``. Starts a process to test that."""
 
 def sweep(cgroup: str) -> int:
     """Kill what an earlier agent left in control groups at or below ``cgroup``, or outside of any with its mark.

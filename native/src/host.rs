@@ -138,9 +138,9 @@ impl Guard {
 #[pyfunction]
 #[pyo3(
     signature = (argv, env, directory, *, memory_bytes=None, cpu_cores=None, lent=(None, None), max_processes=256, max_files=524288,
-        max_file_bytes=None, uid=None, gid=None, groups=Vec::new(), temporary=None, covers=Vec::new(), writable=Vec::new(), readable=Vec::new(), cgroup=None, engines=Vec::new(), offline=false, leased=false, beside=None, streams=None, terminal=false),
+        max_file_bytes=None, uid=None, gid=None, groups=Vec::new(), temporary=None, covers=Vec::new(), writable=Vec::new(), readable=Vec::new(), hidden=Vec::new(), names=Vec::new(), session_sockets=(false, false), cgroup=None, engines=Vec::new(), offline=false, leased=false, beside=None, streams=None, terminal=false),
     text_signature = "(argv, env, directory, *, memory_bytes=None, cpu_cores=None, lent=(None, None), max_processes=256, \
-        max_files=524288, max_file_bytes=None, uid=None, gid=None, groups=(), temporary=None, covers=(), writable=(), readable=(), cgroup=None, engines=(), offline=False, leased=False, beside=None, streams=None, terminal=False)"
+        max_files=524288, max_file_bytes=None, uid=None, gid=None, groups=(), temporary=None, covers=(), writable=(), readable=(), hidden=(), names=(), session_sockets=(False, False), cgroup=None, engines=(), offline=False, leased=False, beside=None, streams=None, terminal=False)"
 )]
 #[allow(clippy::too_many_arguments)] // keyword arguments of Python
 fn spawn(
@@ -161,6 +161,9 @@ fn spawn(
     covers: Vec<(PathBuf, PathBuf)>,
     writable: Vec<PathBuf>,
     readable: Vec<PathBuf>,
+    hidden: Vec<PathBuf>,
+    names: Vec<PathBuf>,
+    session_sockets: (bool, bool),
     cgroup: Option<PathBuf>,
     engines: Vec<PathBuf>,
     offline: bool,
@@ -193,6 +196,9 @@ fn spawn(
         covers,
         writable,
         readable,
+        hidden,
+        names,
+        session_sockets,
         cgroup,
         engines,
         offline,
@@ -228,6 +234,11 @@ fn given([stdin, stdout, stderr]: [i32; 3], is_terminal: bool) -> PyResult<Strea
 fn enforcement(py: Python<'_>) -> PyResult<Bound<'_, PyDict>> {
     let found = py.detach(swarmlet_host::enforcement);
     dict(py, &found)
+}
+
+#[pyfunction]
+fn has_own_processes(py: Python<'_>) -> bool {
+    py.detach(swarmlet_host::has_own_processes)
 }
 
 #[pyfunction]
@@ -302,6 +313,7 @@ pub fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<Guard>()?;
     module.add_function(wrap_pyfunction!(spawn, module)?)?;
     module.add_function(wrap_pyfunction!(enforcement, module)?)?;
+    module.add_function(wrap_pyfunction!(has_own_processes, module)?)?;
     module.add_function(wrap_pyfunction!(is_workload, module)?)?;
     module.add_function(wrap_pyfunction!(reap_orphans, module)?)?;
     module.add_function(wrap_pyfunction!(sweep, module)?)?;

@@ -14,6 +14,8 @@ from swarmlet.clock import Clock
 from swarmlet.config import sharing
 from swarmlet.config.node_settings import Config
 from swarmlet.hardware.gather import cards
+from swarmlet.link.metadata_block import has_net_admin
+from swarmlet.model.profile import UNENFORCED
 from swarmlet.report import logs
 from swarmlet.workloads.driver_protocol import Node as Owner
 from swarmlet.workloads.limits import Limits
@@ -50,6 +52,8 @@ def supervisor(
         allows_root=lambda: node.credentials.memory.settings.root is True,
         opens_ports=not is_beside_coordinator(config.data_dir),
         direct_port=config.direct_port,
+        is_unisolated=node.profile.enforcement.files == UNENFORCED and not config.allow_unisolated,
+        blocks_metadata=has_net_admin(),
     )
     workloads = Supervisor(settings, now_ms=node.now_ms, clock=clock)
     workloads.network.direct = partial(_neighbours, config, node, workloads)

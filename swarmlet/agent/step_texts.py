@@ -6,6 +6,13 @@ from collections.abc import Mapping
 
 from swarmlet.model.profile import Profile
 
+#: The warning of an agent that cannot keep processes from its own files.
+UNISOLATED = (
+    "this node cannot isolate process workloads: the kernel has no Landlock, and the agent has neither root"
+    " nor user namespaces. It runs no process of a restricted user, and none beside another app's secrets or"
+    " volumes.  To accept the risk, set SWARM_ALLOW_UNISOLATED=true"
+)
+
 
 def hardware(profile: Profile) -> str:
     """Return step 1: ``Raspberry Pi 4 (arm64, 4 cores, 8.0 GB, 45 C)``, without unknown values."""

@@ -97,16 +97,24 @@ ProtectHome=yes
 PrivateTmp=yes
 PrivateDevices=yes
 ProtectClock=yes
-ProtectHostname=yes
-ProtectKernelLogs=yes
 ProtectKernelModules=yes
-ProtectKernelTunables=yes
+"""
+#: The addition to that where workloads run.
+_NODE: Final = """\
+# Not ProtectKernelTunables, ProtectKernelLogs or ProtectHostname: they cover parts of /proc, and then no
+# process workload can have its own.
+ReadOnlyPaths=/sys
+ReadWritePaths=-/sys/fs/cgroup
+# To block workloads from the cloud's metadata service, and to tell which process opened a connection that it
+# has closed already. Workloads do not get this capability either.
+CapabilityBoundingSet=CAP_NET_ADMIN
+AmbientCapabilities=CAP_NET_ADMIN
 """
 _CALLS: Final = """\
 LockPersonality=yes
-# With these and with mount, the agent gives each process workload its own /tmp and /dev/shm. The workload's
-# sandbox then forbids them.
-RestrictNamespaces=user mnt
+# With these and with mount, the agent gives each process workload its own /tmp, /dev/shm and /proc, and
+# hides the files of others. The workload's sandbox then forbids them.
+RestrictNamespaces=user mnt pid
 RestrictRealtime=yes
 RestrictSUIDSGID=yes
 RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
@@ -139,7 +147,7 @@ ExecPaths=%S/swarmlet
 
 {_RESTARTS}
 {_OWN_USER}
-{_SYSTEM}{_CALLS}
+{_SYSTEM}{_NODE}{_CALLS}
 [Install]
 WantedBy=multi-user.target
 """
@@ -163,6 +171,9 @@ CONTAINERS_UNIT: Final = f"""\
 _COORDINATOR_ALONE: Final = """\
 # No workloads run here, and devices count on the coordinator more than on other programs.
 ProtectControlGroups=yes
+ProtectHostname=yes
+ProtectKernelLogs=yes
+ProtectKernelTunables=yes
 MemoryDenyWriteExecute=yes
 RestrictNamespaces=yes
 SystemCallFilter=~@privileged mount
@@ -208,7 +219,7 @@ def system_unit(service: Service, *, selinux: bool = False) -> str:
         + (f"SyslogIdentifier={service.program}\n" if selinux else ""),
         _RESTARTS,
         own_user if service.has_usual_directory else "UMask=0077\n",
-        _SYSTEM + _calls(service),
+        _SYSTEM + (_NODE if service.needs.node else "") + _calls(service),
         "".join(_exceptions(service)),
         f"[Unit]\nRequiresMountsFor={' '.join(map(_quoted, (service.command[0], service.data_dir)))}\n",
         "[Install]\nWantedBy=multi-user.target\n",

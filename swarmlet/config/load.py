@@ -49,6 +49,9 @@ OUTSIDE = frozenset(
         "DOAS_USER",
         "USER",
         "PATH",
+        "SSH_AUTH_SOCK",
+        "DBUS_SESSION_BUS_ADDRESS",
+        "DISPLAY",
     }
 )
 

@@ -64,6 +64,7 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     tls_enabled: bool = True
     auth_token_file: str | None = None
     allow_exec: bool | None = None
+    allow_unisolated: bool = False
     metered: str = "auto"
     cloud: str = "auto"
     cloud_metadata: str = "169.254.169.254"
@@ -287,6 +288,14 @@ SETTINGS: tuple[Setting, ...] = (
         " the workload. The coordinator records each use. If unset, these commands work if the device joined"
         " with a token that allowed exec, as the node of stratoswarm up does",
         default_shown="what the join token allowed",
+    ),
+    Setting(
+        "allow_unisolated", parse.truth(), "false",
+        "whether this node runs every process workload, even if it cannot isolate processes from each other",
+        "a node that cannot give each process its own /proc runs no processes of restricted users. If it"
+        " cannot separate their files either, it also runs no process beside another app's secrets or"
+        " volumes. Set it to true only if all workloads on this node may read each other's data",
+        related="swarmlet doctor shows whether this node separates their files",
     ),
     Setting(
         "metered", parse.choice(("auto", "yes", "no")), "auto",

@@ -259,7 +259,9 @@ node, and the last column shows what happens without that support.
 
 | The workload gets | How this is provided | On nodes without that support |
 |---|---|---|
-| Read access to the system and its own program, and write access to its own directory (`$HOME`) | Landlock, in Linux 5.13 and later | The workload can read and write whatever its user can |
+| Read access to the system and its own program, and write access to its own directory (`$HOME`) | Landlock, in Linux 5.13 and later | Without Landlock, as on Raspberry Pi OS, an agent that is root gives the workload its own user, which can read what every user can. Another agent hides all other directories with private mounts. If it cannot create those either, see [below](#nodes-that-cannot-isolate-processes) |
+| Its own `/proc` and process IDs, shared only with its health check and `exec` commands. Process 1 is a `cat` that collects orphans | A PID namespace, if the agent can create private mounts and no mount covers a part of `/proc` | The workload sees the command lines of other programs, so the node runs no processes of restricted users |
+| No access to the SSH agent, session bus and other Unix sockets of the agent's user. To allow a socket, add its directory to `SWARM_READABLE_DIRS` | Its own user, private mounts, or Landlock in Linux 7.1 and later. Abstract sockets need its own user or Landlock in Linux 6.12 and later | If the user has a login session, or that session has an abstract socket of D-Bus or X11 when the workload starts, the workload cannot create Unix sockets, unless it is the HTTPS proxy |
 | Its own user, if the agent runs as root. The user has a name such as `swarmlet-47365`, because ssh and git need one | A private copy of `/etc/passwd` and `/etc/group`, if the agent can create private mounts. After a second, the agent also adds a user record in `/run/userdb`, so that `ps` shows the name | The agent only adds the record in `/run/userdb`, which needs systemd 249 or later with `libnss-systemd`. Without those, the name is only in `$USER` and `$LOGNAME` |
 | Its own `/tmp`, `/var/tmp`, `/dev/shm` and terminals, which are removed when it exits | Private mounts, if the agent runs as root or the kernel allows unprivileged user namespaces | The workload gets only `$TMPDIR`, and the locks of Python's `multiprocessing` do not work. This applies in most containers, and on Ubuntu 24.04 and newer unless root starts the agent without systemd |
 | The memory that it requested, or else all the memory that the node allows workloads | A cgroup, which limits all the workload's processes together | Each process is limited separately. Every few seconds, the agent also measures the total, including the total of all processes and containers, and kills the replica that has exceeded the limit |
@@ -280,13 +282,23 @@ API on port 8080.
 
 If the agent is not root, a process workload sees root's files as belonging to `nobody`.
 
-If the agent runs as root and may configure the machine's network, it also adds a routing rule that blocks
-process workloads from cloud metadata services. `ip rule` shows the rule.
+An agent with `CAP_NET_ADMIN` adds routing rules that
+[block workloads from cloud metadata services](../guides/clouds.md#protect-the-metadata-service). `ip rule`
+shows them. Containers with `isolation: strict` need an agent that is also root. They use the engine network
+`swarmlet-strict`, whose bridge is `swarmlet0`; with Podman 4 or later, each gets its own network.
 
-If the agent runs as root and may configure the machine's network, a routing rule also blocks containers with
-`isolation: strict` from cloud metadata services. These containers use the engine network `swarmlet-strict`,
-whose bridge is `swarmlet0`; with Podman 4 or later, each gets its own network. Other containers use a bridge
-without the routing rule, and can reach metadata services.
+### Nodes that cannot isolate processes
+
+Without Landlock, root and user namespaces, a process workload can read everything that the agent can,
+including the node's key. The agent's container on Raspberry Pi OS is such a case. The agent says so when it
+starts. The cluster prefers other nodes for processes, and this node:
+
+- runs no processes of restricted users; and
+- runs no process beside another app's secrets or volumes. The workload that comes later fails to start with
+  `SWL-630`. The volumes of stopped processes count too, but those of containers do not.
+
+To isolate processes there, [install the agent](../guides/joining.md#install-and-join-with-one-command), or
+start its container with `-e SWARM_RUN_AS=none`. To accept the risk instead, set `SWARM_ALLOW_UNISOLATED=true`.
 """
 
 _CLASSES = """\

@@ -364,7 +364,12 @@ def isolation(facts: Facts) -> Iterator[Finding]:
 
 def _isolation_fix(name: str, facts: Facts) -> str:
     if name == "files":
-        return "files: use Linux 5.13 or newer with Landlock enabled"
+        how = (
+            "start the container with  -e SWARM_RUN_AS=none"
+            if facts.device.container
+            else "run the agent as root"
+        )
+        return f"files: this kernel has no Landlock; to give each process its own user instead, {how}"
     if name == "syscalls":
         return "syscalls: use a kernel with CONFIG_SECCOMP_FILTER"
     if name == "engine":

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import logging
 import os
+import socket
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
 from typing import Final
@@ -14,6 +15,7 @@ from msgspec import DecodeError
 from msgspec.structs import replace
 
 from swarmlet.hardware.cloud_providers import PROVIDERS, TOKEN_HEADER, TOKEN_REQUEST, Answers, facts_of
+from swarmlet.link.metadata_block import AGENT_MARK
 from swarmlet.model.address import parse_address
 from swarmlet.model.cloud import Cloud
 from swarmlet.model.engine_http import END_OF_HEAD, request_head, status_of
@@ -130,8 +132,24 @@ class MetadataService:
             why = os.strerror(failure.errno) if failure.errno and failure.errno > 0 else "no such address"
             raise _NoAnswerError(f"cannot be reached: {why.lower()}") from None
 
+    async def _connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        """Open a connection; where the agent's user is blocked, with the mark that no workload can set."""
+        host, port = self._address.host, self._address.port
+        try:
+            return await asyncio.open_connection(host, port)
+        except PermissionError:
+            family = socket.AF_INET6 if ":" in host else socket.AF_INET
+            marked = socket.socket(family, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        try:
+            marked.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, AGENT_MARK)
+            await asyncio.get_running_loop().sock_connect(marked, (host, port))
+            return await asyncio.open_connection(sock=marked)
+        except BaseException:
+            marked.close()
+            raise
+
     async def _exchange(self, request: bytes) -> bytes:
-        reader, writer = await asyncio.open_connection(self._address.host, self._address.port)
+        reader, writer = await self._connect()
         try:
             writer.write(request)
             await reader.readexactly(_MOST_BYTES)

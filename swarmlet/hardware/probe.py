@@ -21,7 +21,7 @@ from swarmlet.hardware.facts import DeviceFiles, Host
 from swarmlet.hardware.gather import gather
 from swarmlet.hardware.gpus import Told
 from swarmlet.hardware.reader import Reader
-from swarmlet.link.metadata_block import can_bar
+from swarmlet.link.metadata_block import has_net_admin
 from swarmlet.model.cloud import Cloud
 from swarmlet.model.devices import Listed
 from swarmlet.model.engines import EngineReport
@@ -117,7 +117,7 @@ def enforcement() -> Enforcement:
         from swarmlet._native import enforcement as ask  # noqa: PLC0415 - profiles exist without it
     except ImportError:
         return Enforcement()
-    network = "routing rule" if can_bar() else UNENFORCED
+    network = "routing rule" if has_net_admin() else UNENFORCED
     return msgspec.structs.replace(msgspec.convert(ask(), Enforcement), network=network)
 
 

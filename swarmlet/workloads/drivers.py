@@ -20,7 +20,7 @@ from swarmlet.workloads.processes.workdirs import WorkDirs
 from swarmlet.workloads.resources.devices import DeviceProvider
 from swarmlet.workloads.resources.folders import FolderProvider
 from swarmlet.workloads.resources.gpus import Gpus
-from swarmlet.workloads.resources.grants import ResourceProviders
+from swarmlet.workloads.resources.grants import ResourceProvider, ResourceProviders
 from swarmlet.workloads.resources.secrets import Secrets
 from swarmlet.workloads.resources.volumes import Volumes
 
@@ -80,6 +80,30 @@ def _process_driver(
     )
     work.unnamed = partial(_unnamed, driver, work)
     return driver
+
+
+def _list_guards(settings: Settings, volumes: Volumes) -> tuple[ResourceProvider, ...]:
+    """Return the providers that may refuse a replica before it gets anything."""
+    if not settings.is_unisolated:
+        return ()
+    from swarmlet.workloads.processes.unisolated import Unisolated  # noqa: PLC0415 - few nodes need it
+
+    def list_owners() -> list[str]:
+        present = (one for one in volumes.kept() if not one.lost)
+        return [one.workload for one in present if not volumes.engine_name(one.key)]
+
+    return (Unisolated(settings.node, list_owners),)
+
+
+def _guard_metadata(settings: Settings, engine: Engine, providers: ResourceProviders) -> None:
+    """Block the containers of ``engine`` from the cloud's metadata service, if this agent can."""
+    if not settings.blocks_metadata:
+        return
+    from swarmlet.workloads.containers.metadata_guard import MetadataGuard  # noqa: PLC0415 - for containers
+
+    guard = MetadataGuard(engine)
+    providers.add(guard)
+    engine.cover_start = guard.cover_start
 
 
 class Drivers:
@@ -144,7 +168,9 @@ class Drivers:
         secrets = Secrets(contents.sealed, node)
         folders = FolderProvider(settings.sharing, node, settings.data_dir)
         folders.why_unmounted = partial(_why_unmounted, settings.data_dir, engine)
-        providers = ResourceProviders((gpus, devices, folders, volumes, secrets))
+        providers = ResourceProviders(
+            (*_list_guards(settings, volumes), gpus, devices, folders, volumes, secrets)
+        )
 
         @cache
         def deliveries() -> Deliveries:
@@ -181,6 +207,7 @@ class Drivers:
             driver.networks.reserved = lambda app: drivers.reserved(app)  # noqa: PLW0108 - likewise
             driver.allows_privileged = lambda: settings.sharing().privileged
             driver.data_dir = settings.data_dir
+            _guard_metadata(settings, engine(), providers)
             drivers.layers, work.layers = driver.layers, driver.layers.usage
             if settings.limits.cpu_cores is not None:
                 drivers[Kind.PROCESS]  # closes it in the end

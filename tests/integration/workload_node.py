@@ -41,13 +41,20 @@ class WorkloadNode:
         engine: str = "auto",
         gpus: tuple[Card, ...] = (),
         allows_root: bool = False,
+        blocks_metadata: bool = False,
     ) -> None:
         self.data = data
         self.uid = uid
         self.node = Node("c" * 32, uid, "node-1")
         self.supervisor = Supervisor(
             Settings(
-                str(data), self.node, limits, engine, gpus=lambda: gpus, allows_root=lambda: allows_root
+                str(data),
+                self.node,
+                limits,
+                engine,
+                gpus=lambda: gpus,
+                allows_root=lambda: allows_root,
+                blocks_metadata=blocks_metadata,
             ),
             now_ms=lambda: time.time_ns() // 1_000_000,
             clock=SystemClock(),
@@ -106,10 +113,19 @@ async def workload_node(
     engine: str = "auto",
     gpus: tuple[Card, ...] = (),
     allows_root: bool = False,
+    blocks_metadata: bool = False,
 ) -> AsyncIterator[WorkloadNode]:
     """A started node; closed at the end as an agent closes, containers left running."""
     name = uid or str(uuid.uuid4())
-    node = WorkloadNode(data, name, limits=limits, engine=engine, gpus=gpus, allows_root=allows_root)
+    node = WorkloadNode(
+        data,
+        name,
+        limits=limits,
+        engine=engine,
+        gpus=gpus,
+        allows_root=allows_root,
+        blocks_metadata=blocks_metadata,
+    )
     await node.supervisor.start()
     try:
         yield node

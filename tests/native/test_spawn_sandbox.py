@@ -377,7 +377,8 @@ def test_an_old_kernel_runs_the_same_with_less_protection_and_says_so(tmp_path: 
     ]
     command = [*traced, "-e", missing, sys.executable, "-c", _OLD, str(tmp_path)]
     asked = subprocess.run(command, capture_output=True, text=True, check=False, timeout=50)
-    assert asked.stdout.splitlines()[:1] == ["3 [b'0', b'1', b'2', b'3'] unenforced unenforced"], asked
+    files = "own user" if os.geteuid() == 0 else "mounts" if _native.has_own_processes() else "unenforced"
+    assert asked.stdout.splitlines()[:1] == [f"3 [b'0', b'1', b'2', b'3'] unenforced {files}"], asked
     # One thread of Python's, one that starts; those that watched have ended.
     assert asked.stdout.splitlines()[1:] == ["2"]
 

@@ -9,6 +9,7 @@ use crate::guard;
 use crate::landlock;
 use crate::mark;
 use crate::pacing;
+use crate::places;
 use crate::process::Applied;
 use crate::seccomp::UnixSockets;
 use crate::spawn::{self, UNENFORCED};
@@ -25,13 +26,15 @@ pub fn enforcement() -> Applied {
     } else {
         UNENFORCED
     };
+    let has_view = landlock::version() == 0 && places::can_hide();
+    let files = spawn::describe_files(sys::effective_uid() == 0, has_view);
     let calls = spawn::filter(UnixSockets::Allowed).map_or(UNENFORCED, |_| "seccomp");
     let engine = spawn::engine(sys::effective_uid() == 0, engines::within_reach(&[]));
     [
         ("memory", memory.unwrap_or("rlimit")),
         ("cpu", cpu.unwrap_or(pacing::HOW)),
         ("pids", pids.unwrap_or(pids_without)),
-        ("files", landlock::describe(landlock::version())),
+        ("files", files),
         ("syscalls", calls),
         ("engine", engine),
     ]

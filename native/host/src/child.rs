@@ -13,13 +13,17 @@ use std::fs;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 use std::ptr;
+use std::sync::atomic::AtomicI32;
 
 use crate::cgroup::Entrances;
 use crate::landlock;
 use crate::mark;
 use crate::network::Network;
+use crate::pids::{self, Pids};
 use crate::places::Places;
+use crate::registry::Birth;
 use crate::sys;
+use crate::userns::WAITS;
 
 /// More capabilities than any kernel has; the first unknown one ends the loop.
 const CAPABILITIES_MAX: libc::c_ulong = 64;
@@ -52,6 +56,7 @@ pub(crate) enum Step {
     Directory,
     Places,
     Network,
+    Processes,
     Limits,
     User,
     Capabilities,
@@ -64,13 +69,14 @@ pub(crate) enum Step {
 }
 
 impl Step {
-    const ALL: [Step; 15] = [
+    const ALL: [Step; 16] = [
         Step::Session,
         Step::Group,
         Step::Streams,
         Step::Directory,
         Step::Places,
         Step::Network,
+        Step::Processes,
         Step::Limits,
         Step::User,
         Step::Capabilities,
@@ -94,8 +100,9 @@ impl Step {
             Step::Group => "entering the control group",
             Step::Streams => "connecting its input and output",
             Step::Directory => "entering the directory",
-            Step::Places => "making its own /tmp",
+            Step::Places => "making its own mounts",
             Step::Network => "keeping it from the network",
+            Step::Processes => "hiding other processes",
             Step::Limits => "setting resource limits",
             Step::User => "changing the user",
             Step::Capabilities => "dropping capabilities",
@@ -141,6 +148,13 @@ pub(crate) struct Plan {
     pub(crate) filter: Option<&'static [libc::sock_filter]>,
 }
 
+impl Plan {
+    /// Returns the command's namespace of process numbers, unless it shares ours.
+    pub(crate) fn pids(&self) -> Option<&Pids> {
+        self.places.as_ref()?.pids()
+    }
+}
+
 /// The reason why no child runs.
 #[derive(Debug)]
 pub(crate) enum Failed {
@@ -163,6 +177,10 @@ pub(crate) struct Raw {
     ruleset: Option<RawFd>,
     parent: libc::pid_t,
     report: RawFd,
+    /// The agent's end of the pipe for reports.
+    listener: RawFd,
+    /// The places for the numbers of the init and the command, where the child makes these.
+    siblings: Option<*const [AtomicI32; 2]>,
     /// For kernels that cannot mark a range: no descriptor has this number or a higher one.
     descriptors_end: RawFd,
 }
@@ -176,7 +194,7 @@ fn terminated(texts: &[CString]) -> Vec<*const libc::c_char> {
 }
 
 impl Raw {
-    pub(crate) fn new(plan: &Plan, report: &OwnedFd) -> Self {
+    pub(crate) fn new(plan: &Plan, [listener, report]: [&OwnedFd; 2], birth: &Birth) -> Self {
         let filter = plan.filter.unwrap_or_default();
         let Entrances { home, others } = &plan.entrances;
         Self {
@@ -196,6 +214,11 @@ impl Raw {
             ruleset: plan.ruleset.as_ref().map(AsRawFd::as_raw_fd),
             parent: std::process::id() as libc::pid_t,
             report: report.as_raw_fd(),
+            listener: listener.as_raw_fd(),
+            siblings: birth
+                .siblings
+                .as_ref()
+                .map(|both| ptr::from_ref(both.places())),
             descriptors_end: descriptors_end(),
         }
     }
@@ -236,11 +259,10 @@ pub(crate) unsafe fn run(raw: &Raw, plan: &Plan, is_home: bool) -> ! {
             let written = libc::write(*entrance, c"0".as_ptr().cast(), 1);
             must(raw, Step::Group, written as libc::c_int);
         }
+        // Before the streams, one of which may have its number.
+        libc::close(raw.listener);
         for (stream, from) in (0..).zip(&raw.streams) {
             must(raw, Step::Streams, libc::dup2(*from, stream));
-        }
-        if plan.is_terminal {
-            must(raw, Step::Streams, libc::ioctl(0, libc::TIOCSCTTY as _, 0));
         }
         libc::umask(0o077);
         must(raw, Step::Directory, libc::fchdir(raw.directory));
@@ -248,15 +270,98 @@ pub(crate) unsafe fn run(raw: &Raw, plan: &Plan, is_home: bool) -> ! {
             must(raw, Step::Places, places.enter(raw.ruleset));
         }
         must(raw, Step::Network, plan.network.enter());
-        for (resource, limit) in &plan.limits {
-            must(raw, Step::Limits, libc::setrlimit(*resource as _, limit));
-        }
         if let Some(mark) = &plan.mark {
             let none: *const u64 = ptr::null();
             let marked = libc::syscall(libc::SYS_prlimit64, 0, mark::LOCKS, mark.as_ptr(), none);
             must(raw, Step::Limits, marked as libc::c_int);
         }
         drop_bounding_set();
+        let (Some(namespace), Some(siblings)) = (plan.pids(), raw.siblings) else {
+            become_command(raw, plan)
+        };
+        let [init, command] = &*siblings;
+        must(raw, Step::Processes, namespace.enter());
+        if matches!(namespace, Pids::Own) {
+            let failure = AtomicI32::new(0);
+            let made = pids::run_sibling(init, &|| become_init(raw, plan, &failure));
+            must(raw, Step::Processes, made);
+            if let errno @ 1.. = failure.into_inner() {
+                fail(raw, Step::Processes, errno)
+            }
+        }
+        if let Some(ruleset) = raw.ruleset {
+            let opened = landlock::allow_here(ruleset, pids::PROC, landlock::READ);
+            must(raw, Step::Files, opened);
+        }
+        let made = pids::run_sibling(command, &|| {
+            must(raw, Step::Session, libc::setsid());
+            become_command(raw, plan)
+        });
+        must(raw, Step::Processes, made);
+        libc::_exit(0)
+    }
+}
+
+/// Takes the steps of the first process in a new namespace of numbers, which waits for ever on an empty pipe. `failure`
+/// gets the `errno` if `/proc` cannot be mounted or the program does not start.
+///
+/// # Safety
+/// As of [`run`].
+unsafe fn become_init(raw: &Raw, plan: &Plan, failure: &AtomicI32) -> ! {
+    // Two pipes, because `cat` may refuse to copy a file to itself. The init holds the input's other end.
+    let mut pipes = [[0; 2]; 2];
+    // SAFETY: as of `run`.
+    unsafe {
+        let open = |ends: &mut [RawFd; 2]| libc::pipe2(ends.as_mut_ptr(), libc::O_CLOEXEC) >= 0;
+        if pids::mount_proc() >= 0 && pipes.iter_mut().all(open) {
+            let [[read, write], [_, output]] = pipes;
+            for (stream, from) in (0..).zip([read, output, write]) {
+                must(raw, Step::Processes, libc::dup2(from, stream));
+            }
+            libc::chdir(c"/".as_ptr());
+            libc::signal(libc::SIGCHLD, libc::SIG_IGN); // the kernel then reaps orphans
+            give_up_privileges(raw, plan);
+            close_on_exec(raw);
+            if raw.ruleset.is_none() {
+                filter_calls(raw); // only Landlock keeps the workload out of this process' memory
+            }
+            let (argv, env) = ([WAITS.as_ptr(), ptr::null()], [ptr::null()]);
+            libc::execve(WAITS.as_ptr(), argv.as_ptr(), env.as_ptr());
+        }
+        failure.store(errno(), std::sync::atomic::Ordering::Release);
+        libc::_exit(127)
+    }
+}
+
+/// Takes the last steps, in the process that becomes the command.
+///
+/// # Safety
+/// As of [`run`].
+unsafe fn become_command(raw: &Raw, plan: &Plan) -> ! {
+    // SAFETY: as of `run`.
+    unsafe {
+        if plan.is_terminal {
+            must(raw, Step::Streams, libc::ioctl(0, libc::TIOCSCTTY as _, 0));
+        }
+        for (resource, limit) in &plan.limits {
+            must(raw, Step::Limits, libc::setrlimit(*resource as _, limit));
+        }
+        give_up_privileges(raw, plan);
+        if let Some(ruleset) = raw.ruleset {
+            let entered = libc::syscall(landlock::SYS_RESTRICT_SELF, ruleset, 0);
+            must(raw, Step::Files, entered as libc::c_int);
+        }
+        reset_signals(raw);
+        close_on_exec(raw);
+        filter_calls(raw);
+        execute(raw)
+    }
+}
+
+/// Becomes the plan's user for good, and ties the process to the agent's life.
+unsafe fn give_up_privileges(raw: &Raw, plan: &Plan) {
+    // SAFETY: as of `run`.
+    unsafe {
         if let Some((uid, gid)) = plan.user {
             become_user(raw, uid, gid, &plan.groups);
         } else if plan.drop_groups {
@@ -268,18 +373,35 @@ pub(crate) unsafe fn run(raw: &Raw, plan: &Plan, is_home: bool) -> ! {
         // A change of user clears this setting, so it comes after.
         let tied = sys::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL as libc::c_ulong, 0);
         must(raw, Step::ParentDeath, tied);
-        if libc::getppid() != raw.parent {
+        if is_orphan(raw) {
             // The agent died before the signal for its death was set.
             libc::_exit(127);
         }
         let given_up = sys::prctl(libc::PR_SET_NO_NEW_PRIVS, 1, 0);
         must(raw, Step::NoNewPrivileges, given_up);
-        if let Some(ruleset) = raw.ruleset {
-            let entered = libc::syscall(landlock::SYS_RESTRICT_SELF, ruleset, 0);
-            must(raw, Step::Files, entered as libc::c_int);
+    }
+}
+
+/// Returns whether the agent has died.
+unsafe fn is_orphan(raw: &Raw) -> bool {
+    let mut report = libc::pollfd {
+        fd: raw.report,
+        events: 0,
+        revents: 0,
+    };
+    // SAFETY: a local that outlives the call.
+    unsafe {
+        match raw.siblings {
+            None => libc::getppid() != raw.parent,
+            // The parent has no number in this namespace, but a pipe that nobody reads has an error.
+            Some(_) => libc::poll(&mut report, 1, 0) > 0,
         }
-        reset_signals(raw);
-        close_on_exec(raw);
+    }
+}
+
+unsafe fn filter_calls(raw: &Raw) {
+    // SAFETY: as of `run`.
+    unsafe {
         if raw.filter.len > 0 {
             let filtered = sys::prctl(
                 libc::PR_SET_SECCOMP,
@@ -288,7 +410,6 @@ pub(crate) unsafe fn run(raw: &Raw, plan: &Plan, is_home: bool) -> ! {
             );
             must(raw, Step::SystemCalls, filtered);
         }
-        execute(raw)
     }
 }
 

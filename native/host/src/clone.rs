@@ -27,19 +27,18 @@ use crate::sys;
 
 /// Time limit for a child to reach its exec; only a file system that hangs takes so long.
 pub(crate) const START: Duration = Duration::from_secs(10);
-/// Stack of a child until its exec.
-const STACK: usize = 64 * 1024;
+/// Stack of a child until its exec, with room for those of the processes that it makes.
+const STACK: usize = 128 * 1024;
 /// `CLONE_INTO_CGROUP` of linux/sched.h (Linux 5.7).
 const INTO_CGROUP: u64 = 1 << 33;
 
-/// Starts the plan's command in a new process and returns the process number once the command runs. `birth` gets the
-/// number earlier.
+/// Starts the plan's command in a new process and returns once the command runs. `birth` gets the process numbers.
 ///
 /// The child dies with the calling thread (`PR_SET_PDEATHSIG` is about threads), so that thread must live as long as
 /// this process. It must block all signals. It waits until the exec is done.
-pub(crate) fn begin(plan: &Plan, birth: &Birth) -> Result<i32, Failed> {
+pub(crate) fn begin(plan: &Plan, birth: &Birth) -> Result<(), Failed> {
     let (read, write) = sys::pipe().map_err(Failed::Fork)?;
-    let raw = Raw::new(plan, &write);
+    let raw = Raw::new(plan, [&read, &write], birth);
     sys::keep_ended_children();
     let pid = match raw
         .home()
@@ -50,7 +49,7 @@ pub(crate) fn begin(plan: &Plan, birth: &Birth) -> Result<i32, Failed> {
     };
     birth.note(pid);
     drop(write);
-    outcome(read).map(|()| pid)
+    outcome(read)
 }
 
 /// Makes a child that shares our memory.

@@ -35,12 +35,13 @@ const ALL_OF_VERSION_1: u64 = (1 << 13) - 1;
 const REFER: u64 = 1 << 13;
 const TRUNCATE: u64 = 1 << 14;
 const IOCTL_DEV: u64 = 1 << 15;
+const RESOLVE_UNIX: u64 = 1 << 16;
 /// The rights that a rule on a file, not a directory, may have.
-const ON_FILES: u64 = EXECUTE | WRITE_FILE | READ_FILE | TRUNCATE | IOCTL_DEV;
+const ON_FILES: u64 = EXECUTE | WRITE_FILE | READ_FILE | TRUNCATE | IOCTL_DEV | RESOLVE_UNIX;
 const SCOPE_ABSTRACT_UNIX_SOCKET: u64 = 1;
 const SCOPE_SIGNAL: u64 = 1 << 1;
 
-const READ: u64 = EXECUTE | READ_FILE | READ_DIR;
+pub(crate) const READ: u64 = EXECUTE | READ_FILE | READ_DIR;
 const USE_DEVICE: u64 = READ_FILE | WRITE_FILE | TRUNCATE | IOCTL_DEV;
 /// Devices that ordinary programs need, and that hold no data of anybody. The last gives a new terminal, whose other
 /// end is open only if a workload has terminals of its own.
@@ -55,6 +56,10 @@ const DEVICES: [&str; 7] = [
 ];
 /// The first version that can prevent the truncation of a file.
 const WHOLE_SINCE: u32 = 3;
+/// The first version that keeps a workload from the abstract sockets of others.
+pub(crate) const ABSTRACT_SOCKETS_SINCE: u32 = 6;
+/// The first version that can keep a workload from sockets that have a path.
+pub(crate) const NAMED_SOCKETS_SINCE: u32 = 9;
 /// A workload may only list names in this directory: raw disks and memory are files in it.
 const DEVICE_NAMES: &str = "/dev";
 
@@ -77,6 +82,8 @@ pub(crate) struct Access<'a> {
     pub(crate) writable: &'a [PathBuf],
     /// Directories or files that it may read, with the right to run programs in them.
     pub(crate) readable: &'a [PathBuf],
+    /// Whether it runs as our user, and so may connect only to the sockets among these files.
+    pub(crate) shares_user: bool,
 }
 
 /// The version of Landlock in this kernel; 0 when it is absent or switched off.
@@ -112,11 +119,12 @@ pub(crate) fn ruleset(access: &Access<'_>) -> io::Result<Option<OwnedFd>> {
     if version == 0 {
         return Ok(None);
     }
-    let handled = handled(version);
+    let sockets = of_sockets(access.shares_user);
+    let handled = handled(version) | sockets;
     let ruleset = create(version, handled)?;
-    let everything = of_its_own();
+    let everything = of_its_own(access.shares_user);
     for path in access.readable {
-        allow(&ruleset, path, READ & handled)?;
+        allow(&ruleset, path, READ | sockets)?;
     }
     allow(&ruleset, Path::new(DEVICE_NAMES), READ_DIR)?;
     for device in DEVICES {
@@ -129,8 +137,16 @@ pub(crate) fn ruleset(access: &Access<'_>) -> io::Result<Option<OwnedFd>> {
 }
 
 /// Returns the rights of a workload in a directory of its own: all but making devices.
-pub(crate) fn of_its_own() -> u64 {
-    handled(version()) & !(MAKE_CHAR | MAKE_BLOCK)
+pub(crate) fn of_its_own(shares_user: bool) -> u64 {
+    handled(version()) & !(MAKE_CHAR | MAKE_BLOCK) | of_sockets(shares_user)
+}
+
+/// Returns the right to connect to a socket by its path, if the workload needs it.
+///
+/// A workload with a user of its own does not: the owner of each socket decides whether other users may connect.
+fn of_sockets(shares_user: bool) -> u64 {
+    let is_needed = shares_user && version() >= NAMED_SOCKETS_SINCE;
+    if is_needed { RESOLVE_UNIX } else { 0 }
 }
 
 /// Returns the rights of a workload on its own terminals.

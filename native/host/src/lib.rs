@@ -8,7 +8,8 @@
 //! - `landlock`: making a ruleset;
 //! - `child`: the steps of a new process before exec;
 //! - `clone`: making a process in our memory, or in a control group;
-//! - `places`, `userns`: mounts that one workload alone sees;
+//! - `pids`: process numbers for one workload;
+//! - `places`, `points`, `userns`: mounts that one workload alone sees;
 //! - `network`: a network for one workload;
 //! - `guard::birth`: memory that two processes share, and a fork that unmaps its own;
 //! - `time`: the boot clock;
@@ -34,6 +35,7 @@ mod mark;
 mod network;
 mod pacing;
 mod peers;
+mod pids;
 mod places;
 mod points;
 mod probe;
@@ -54,6 +56,7 @@ pub mod sys;
 mod time;
 mod user;
 mod userns;
+mod view;
 
 #[cfg(test)]
 mod tests;
@@ -65,6 +68,7 @@ pub use identity::{Identity, IdentityStore};
 pub use keys::{KeyPair, SigningKey};
 pub use pacing::leave_processors;
 pub use peers::is_workload;
+pub use places::has_own_processes;
 pub use process::{Applied, Ending, Process};
 pub use quorum::{Members, Place, Quorum, Role, Status};
 pub use reaper::reap_orphans;

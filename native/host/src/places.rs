@@ -5,13 +5,15 @@
 //! disk; shared memory counts as its memory and ends with it. Where mounts are not possible, the workload has only its
 //! directory.
 //!
+//! The same mounts give it its own `/proc` ([`crate::pids`]), and hide the files of our user ([`crate::view`]).
+//!
 //! Sometimes the workload's directory or program is itself in `/tmp`. Such paths stay visible.
 //!
 //! Listed for `unsafe`: a new child makes the mounts by the kernel's own calls.
 
 #![allow(unsafe_code)]
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{CStr, CString};
 use std::fs::{self, File};
 use std::io;
@@ -23,11 +25,13 @@ use std::ptr;
 use std::time::Instant;
 
 use crate::landlock;
-use crate::points::{self, Point};
+use crate::pids::{self, Pids};
+use crate::points::{self, End, Point};
 use crate::probe::Probe;
-use crate::spawn::Request;
+use crate::spawn::{self, Request};
 use crate::sys;
-use crate::userns::Right;
+use crate::userns::{self, Right};
+use crate::view::{self, Cover};
 
 /// The directories for temporary files.
 const TEMPORARY: [&str; 2] = ["/tmp", "/var/tmp"];
@@ -41,6 +45,11 @@ const TERMINAL_GROUP: &str = ",gid=5";
 
 /// Options of a file system that holds nothing but mount points.
 const POINTS_OPTIONS: &str = "mode=0755,size=64k";
+
+/// Where the cover of a hidden directory is put together; no path that stays visible in it can be here.
+const WORKBENCH: &str = TERMINALS;
+/// Our user may own the control groups of its workloads, with their limits.
+const GROUPS: &str = "/sys/fs/cgroup";
 
 /// One call of mount(2).
 struct Mount {
@@ -62,10 +71,23 @@ pub(crate) struct Kept {
     pub(crate) is_writable: bool,
 }
 
+/// What a running workload has of its own.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Own {
+    /// Places that all users of a machine share, such as `/tmp`.
+    pub(crate) places: Vec<&'static str>,
+    /// Whether it has its own process numbers and `/proc`.
+    pub(crate) processes: bool,
+    /// Whether mounts hide the files that it may not use.
+    pub(crate) view: bool,
+}
+
 /// The places of one workload, planned before its process is made.
 pub(crate) struct Places {
     /// The user namespace to enter first, where mounts need one.
     namespace: Option<RawFd>,
+    /// Keeps that namespace open, where it is this workload's alone.
+    private: Option<OwnedFd>,
     /// The namespace in which these places exist already: then nothing is mounted.
     made: Option<OwnedFd>,
     mounts: Vec<Mount>,
@@ -73,13 +95,44 @@ pub(crate) struct Places {
     rules: Vec<(CString, u64)>,
     /// The working directory, entered again by its name, which may lead over a mount now.
     directory: CString,
-    own: Vec<&'static str>,
+    own: Own,
+    /// Whether the workload runs as our user.
+    shares_user: bool,
+    pids: Option<Pids>,
 }
 
 impl Places {
     /// Plans the places of a workload; returns `None` where mounts are not possible, and for a workload that runs as
     /// root like us.
-    pub(crate) fn of(request: &Request) -> Option<Self> {
+    ///
+    /// # Errors
+    /// Only mounts can hide files here, and these cannot be planned.
+    pub(crate) fn of(request: &Request) -> io::Result<Option<Self>> {
+        let hides = !request.hidden.is_empty() && !spawn::own_user(request);
+        let is_needed = hides && landlock::version() == 0;
+        let Some(mut places) = Self::plan_shared_places(request) else {
+            let is_lost = is_needed && can_hide();
+            return if is_lost {
+                Err(io::ErrorKind::PermissionDenied.into())
+            } else {
+                Ok(None)
+            };
+        };
+        places.own.processes = has_own_processes();
+        places.pids = places.own.processes.then_some(Pids::Own);
+        if hides && landlock::version() < landlock::NAMED_SOCKETS_SINCE {
+            places.hide(request)?;
+        }
+        if is_needed && !places.own.processes {
+            // Within one user namespace it would find the files of other workloads below their `/proc/PID/root`.
+            let private = places.private.insert(userns::make()?);
+            places.namespace = Some(private.as_raw_fd());
+        }
+        Ok(Some(places))
+    }
+
+    /// Plans the workload's own versions of the places that all users share.
+    fn plan_shared_places(request: &Request) -> Option<Self> {
         let ours = sys::effective_uid();
         let uid = request.uid.unwrap_or(ours);
         if ours == 0 && uid == ours {
@@ -133,7 +186,8 @@ impl Places {
         memory_bytes: Option<u64>,
         kept: &[Kept],
     ) -> Option<Self> {
-        let mut places = Self::with_devices(right()?, directory, memory_bytes, kept)?;
+        let shares_user = uid == sys::effective_uid();
+        let mut places = Self::with_devices(right()?, directory, shares_user, memory_bytes, kept)?;
         // An earlier workload may have put anything in the place of this directory.
         let facts = fs::symlink_metadata(temporary).ok()?;
         if facts.is_dir() && facts.uid() == uid {
@@ -149,49 +203,66 @@ impl Places {
         Some(places)
     }
 
-    /// Returns the places of the running process `pid`, of which `own` are its alone. Returns `None` if the process has
-    /// none, or if we may not enter them: then they stay closed, as where mounts are not possible.
-    pub(crate) fn those_of(pid: i32, own: &[&'static str], directory: &Path) -> Option<Self> {
-        if own.is_empty() {
-            return None;
+    /// Returns the places of the running process `pid`, which has `own`; `None` if it has none.
+    ///
+    /// # Errors
+    /// We may not enter them. A command must not run outside, where it would see more than the process.
+    pub(crate) fn those_of(pid: i32, own: &Own, request: &Request) -> io::Result<Option<Self>> {
+        if own.places.is_empty() && !own.processes && !own.view {
+            return Ok(None);
         }
-        let made = File::open(format!("/proc/{pid}/ns/mnt")).ok()?;
+        let open = |kind| sys::out_of_the_way(File::open(format!("/proc/{pid}/ns/{kind}"))?.into());
+        let has_namespace = right().and_then(Right::namespace).is_some();
+        let private = has_namespace.then(|| open("user")).transpose()?;
         let mut places = Self {
-            namespace: right()?.namespace(),
-            made: Some(sys::out_of_the_way(made.into()).ok()?),
+            namespace: private.as_ref().map(AsRawFd::as_raw_fd),
+            private,
+            made: Some(open("mnt")?),
             mounts: Vec::new(),
             rules: Vec::new(),
-            directory: text(&fs::canonicalize(directory).ok()?).ok()?,
-            own: Vec::new(),
+            directory: text(&fs::canonicalize(&request.directory)?)?,
+            own: Own {
+                places: Vec::new(),
+                ..*own
+            },
+            shares_user: !spawn::own_user(request),
+            pids: own
+                .processes
+                .then(|| open("pid").map(Pids::Of))
+                .transpose()?,
         };
-        for place in own {
+        for place in &own.places {
             let rights = match *place {
                 TERMINALS => landlock::of_terminals(),
-                _ => landlock::of_its_own(),
+                _ => landlock::of_its_own(places.shares_user),
             };
-            places.open(place, rights).ok()?;
+            places.open(place, rights)?;
         }
-        Some(places)
+        Ok(Some(places))
     }
 
     /// Plans the places that need no file: shared memory and terminals.
     fn with_devices(
         right: &Right,
         directory: &Path,
+        shares_user: bool,
         memory_bytes: Option<u64>,
         kept: &[Kept],
     ) -> Option<Self> {
         let mut places = Self {
             namespace: right.namespace(),
+            private: None,
             made: None,
             mounts: Vec::new(),
             rules: Vec::new(),
             directory: text(directory).ok()?,
-            own: Vec::new(),
+            own: Own::default(),
+            shares_user,
+            pids: None,
         };
         let size = memory_bytes.map_or(String::new(), |bytes| format!(",size={bytes}"));
         let options = format!("mode=1777{size}");
-        let rights = landlock::of_its_own();
+        let rights = landlock::of_its_own(shares_user);
         places.add(MEMORY, "tmpfs", libc::MS_NODEV, &options, rights, kept)?;
         let group = right.namespace().map_or(TERMINAL_GROUP, |_| "");
         let options = format!("{TERMINAL_OPTIONS}{group}");
@@ -246,13 +317,97 @@ impl Places {
                 mount.points = needed;
             }
             if !step.kept.is_writable {
-                let flags = libc::MS_BIND | libc::MS_REMOUNT | libc::MS_RDONLY;
-                let flags = flags | sys::restrictions(found)?;
-                self.mount(Path::new("none"), &point, "none", flags, "")?;
+                self.make_read_only(&point, sys::restrictions(found)?)?;
             }
         }
         self.bind(temporary, Path::new(place))?;
-        self.open(place, landlock::of_its_own())
+        self.open(place, landlock::of_its_own(self.shares_user))
+    }
+
+    /// Plans to hide the request's hidden paths, and the shared places of which the workload has no version of its own.
+    fn hide(&mut self, request: &Request) -> io::Result<()> {
+        let mut links = BTreeMap::new();
+        for name in &request.names {
+            view::follow_links(name, &mut links);
+        }
+        let own: Vec<PathBuf> = self.own.places.iter().map(PathBuf::from).collect();
+        let written = std::iter::once(&request.directory).chain(&request.writable);
+        let written = written.chain(&own).map(|path| (path, true));
+        let kept: Vec<Kept> = written
+            .chain(request.readable.iter().map(|path| (path, false)))
+            .filter_map(|(path, is_writable)| {
+                let path = view::follow_links(path, &mut links)?;
+                Some(Kept { path, is_writable })
+            })
+            .collect();
+        let mut hidden = request.hidden.clone();
+        hidden.extend(is_directory(MEMORY).then(|| MEMORY.into()));
+        for cover in view::plan_covers(&hidden, &kept, &links) {
+            self.put_cover(&cover)?;
+        }
+        if let Ok(restrictions) = sys::restrictions(Path::new(GROUPS)) {
+            self.make_read_only(Path::new(GROUPS), restrictions)?;
+            self.make_last_optional(); // it may be a plain directory
+        }
+        self.own.view = true;
+        Ok(())
+    }
+
+    /// Plans the mounts of one cover.
+    fn put_cover(&mut self, cover: &Cover<'_>) -> io::Result<()> {
+        let (tmpfs, flags) = (Path::new("tmpfs"), libc::MS_NODEV | libc::MS_NOSUID);
+        match fs::symlink_metadata(cover.path) {
+            Ok(facts) if facts.is_dir() && sys::is_reached(cover.path) => {}
+            Ok(facts) if !facts.is_symlink() && sys::is_reached(cover.path) => {
+                return self.bind(Path::new("/dev/null"), cover.path);
+            }
+            _ => return Ok(()), // the workload cannot reach it either
+        }
+        if cover.steps.is_empty() && cover.links.is_empty() {
+            let flags = flags | libc::MS_RDONLY;
+            return self.mount(tmpfs, cover.path, "tmpfs", flags, "mode=0,size=4k");
+        }
+        let (bench, mut made, mut needed) = (Path::new(WORKBENCH), BTreeSet::new(), Vec::new());
+        self.mount(tmpfs, bench, "tmpfs", flags, POINTS_OPTIONS)?;
+        for step in cover
+            .steps
+            .iter()
+            .filter(|step| sys::is_reached(&step.kept.path))
+        {
+            let (point, found) = (bench.join(&step.below), &step.kept.path);
+            self.bind(found, &point)?;
+            if let (true, Some(mount)) = (step.needs_point, self.mounts.last_mut()) {
+                mount.points = points::plan_path(bench, &step.below, End::Like(found), &mut made)?;
+            }
+            if !step.kept.is_writable {
+                self.make_read_only(&point, sys::restrictions(found)?)?;
+            }
+        }
+        for (below, destination) in &cover.links {
+            needed.extend(points::plan_path(
+                bench,
+                below,
+                End::Link(destination),
+                &mut made,
+            )?);
+        }
+        self.make_read_only(bench, flags)?;
+        if let Some(mount) = self.mounts.last_mut() {
+            mount.points = needed;
+        }
+        self.mount(bench, cover.path, "none", libc::MS_MOVE, "")
+    }
+
+    /// Plans to make the mount at `point` read-only; it has to keep its `restrictions`.
+    fn make_read_only(&mut self, point: &Path, restrictions: libc::c_ulong) -> io::Result<()> {
+        let flags = libc::MS_BIND | libc::MS_REMOUNT | libc::MS_RDONLY | restrictions;
+        self.mount(Path::new("none"), point, "none", flags, "")
+    }
+
+    fn make_last_optional(&mut self) {
+        if let Some(mount) = self.mounts.last_mut() {
+            mount.is_optional = true;
+        }
     }
 
     fn bind(&mut self, source: &Path, target: &Path) -> io::Result<()> {
@@ -281,13 +436,18 @@ impl Places {
 
     fn open(&mut self, place: &'static str, rights: u64) -> io::Result<()> {
         self.rules.push((text(Path::new(place))?, rights));
-        self.own.push(place);
+        self.own.places.push(place);
         Ok(())
     }
 
-    /// Returns the places of which the workload has its own.
-    pub(crate) fn own(&self) -> &[&'static str] {
+    /// Returns what the workload has of its own.
+    pub(crate) fn own(&self) -> &Own {
         &self.own
+    }
+
+    /// Returns the workload's namespace of process numbers, unless it shares ours.
+    pub(crate) fn pids(&self) -> Option<&Pids> {
+        self.pids.as_ref()
     }
 
     /// Makes the places for the calling process or thread alone, and opens them in its ruleset. Returns a value below
@@ -357,10 +517,29 @@ impl Mount {
 fn right() -> Option<&'static Right> {
     static RIGHT: Probe<Right> = Probe::new();
     let gives_it = |right: &Right| {
-        let trial = Places::with_devices(right, Path::new("/"), None, &[]);
+        let trial = Places::with_devices(right, Path::new("/"), false, None, &[]);
         trial.is_some_and(|trial| right.lets(move || trial.enter(None)))
     };
     RIGHT.get(Instant::now(), || Right::candidates().find(gives_it))
+}
+
+/// Returns whether mounts can hide files from workloads that run as our user.
+pub(crate) fn can_hide() -> bool {
+    sys::effective_uid() != 0 && right().is_some()
+}
+
+/// Returns whether workloads get their own process numbers and `/proc`; this is tested, not assumed.
+pub fn has_own_processes() -> bool {
+    static WORKS: Probe<()> = Probe::new();
+    let test = || {
+        let trial = Places::with_devices(right()?, Path::new("/"), false, None, &[])?;
+        let attempt = move || match trial.enter(None) {
+            0.. => pids::try_namespace(),
+            failed => failed,
+        };
+        userns::succeeds_in_a_process(attempt).then_some(())
+    };
+    WORKS.get(Instant::now(), test).is_some()
 }
 
 /// Returns whether `path` is in one of the places, or holds one.

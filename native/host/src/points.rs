@@ -8,20 +8,23 @@
 
 #![allow(unsafe_code)]
 
+use std::collections::BTreeSet;
 use std::ffi::{CStr, CString};
 use std::fs::{self, OpenOptions};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Every user may pass through, whatever our umask is.
 const PASSABLE: libc::mode_t = 0o755;
 
-/// A directory or a file that the child makes in memory.
+/// A directory, a file or a link that the child makes in memory.
 pub(crate) struct Point {
     path: CString,
     is_directory: bool,
+    /// The destination of a link.
+    link: Option<CString>,
 }
 
 impl Point {
@@ -32,6 +35,9 @@ impl Point {
         let path: &CStr = &self.path;
         // SAFETY: a terminated text that outlives the calls; the descriptor is this function's own.
         unsafe {
+            if let Some(destination) = &self.link {
+                return libc::symlink(destination.as_ptr(), path.as_ptr());
+            }
             if self.is_directory {
                 let made = libc::mkdir(path.as_ptr(), PASSABLE);
                 if made < 0 && *libc::__errno_location() != libc::EEXIST {
@@ -65,6 +71,44 @@ pub(crate) fn in_memory(directory: &Path, below: &Path, found: &Path) -> io::Res
         points.push(Point {
             path: CString::new(directory.join(part).as_os_str().as_bytes())?,
             is_directory: is_directory || !points.is_empty(),
+            link: None,
+        });
+    }
+    points.reverse();
+    Ok(points)
+}
+
+/// What stands at the end of a path in memory.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum End<'a> {
+    /// A mount point for this directory or file.
+    Like(&'a Path),
+    /// A link with this destination.
+    Link(&'a Path),
+}
+
+/// Returns the path `below` in `directory` and the directories above it, except those in `made`, to which it adds.
+pub(crate) fn plan_path(
+    directory: &Path,
+    below: &Path,
+    end: End<'_>,
+    made: &mut BTreeSet<PathBuf>,
+) -> io::Result<Vec<Point>> {
+    let text = |path: &Path| CString::new(path.as_os_str().as_bytes());
+    let mut points = Vec::new();
+    for part in below.ancestors().take_while(|part| *part != Path::new("")) {
+        if !made.insert(part.to_owned()) {
+            break;
+        }
+        let (is_directory, link) = match end {
+            _ if part != below => (true, None),
+            End::Like(found) => (fs::metadata(found)?.is_dir(), None),
+            End::Link(destination) => (false, Some(text(destination)?)),
+        };
+        points.push(Point {
+            path: text(&directory.join(part))?,
+            is_directory,
+            link,
         });
     }
     points.reverse();

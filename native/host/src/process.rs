@@ -8,9 +8,10 @@ use std::thread;
 use crate::cgroup::Group;
 use crate::mark::Mark;
 use crate::pacing;
+use crate::places::Own;
 use crate::registry;
 use crate::session::Whole;
-use crate::starter::{self, Remains};
+use crate::starter::{self, Remains, Started};
 use crate::sys::{self, Ended, Wait};
 
 /// The mechanism of each protection of a process, by the field names of the node's profile.
@@ -27,7 +28,7 @@ pub struct Process {
     exit: OwnedFd,
     output: Mutex<[Output; 2]>,
     applied: Applied,
-    places: Vec<&'static str>,
+    own: Own,
     mark: Option<Mark>,
     /// Whether the process is a part of another workload, which ends what this one leaves.
     is_guest: bool,
@@ -46,6 +47,8 @@ struct State {
     out_of_memory: Option<bool>,
     out_of_processes: Option<bool>,
     group: Option<Group>,
+    /// The init of the workload's own namespace of process numbers.
+    init: Option<i32>,
 }
 
 /// The end of a process.
@@ -59,10 +62,10 @@ pub enum Ending {
 
 impl Process {
     pub(crate) fn new(
-        pid: i32,
+        Started { pid, init }: Started,
         output: Option<[OwnedFd; 2]>,
         applied: Applied,
-        places: Vec<&'static str>,
+        own: Own,
         group: Option<Group>,
         mark: Option<Mark>,
     ) -> io::Result<Self> {
@@ -76,7 +79,7 @@ impl Process {
                     }),
                 ),
                 applied,
-                places,
+                own,
                 mark,
                 is_guest: false,
                 state: Mutex::new(State {
@@ -84,11 +87,17 @@ impl Process {
                     out_of_memory: None,
                     out_of_processes: None,
                     group,
+                    init,
                 }),
             }),
             Err(cause) => {
                 let pid = Some(pid);
-                starter::tidy(Remains { pid, group, mark });
+                starter::tidy(Remains {
+                    pid,
+                    init,
+                    group,
+                    mark,
+                });
                 Err(cause)
             }
         }
@@ -96,11 +105,11 @@ impl Process {
 
     /// Makes the value for a process that was started beside another; without `output` if the caller has that.
     pub(crate) fn guest(
-        pid: i32,
+        started: Started,
         output: Option<[OwnedFd; 2]>,
         applied: Applied,
     ) -> io::Result<Self> {
-        let mut made = Self::new(pid, output, applied, Vec::new(), None, None)?;
+        let mut made = Self::new(started, output, applied, Own::default(), None, None)?;
         made.is_guest = true;
         Ok(made)
     }
@@ -161,7 +170,11 @@ impl Process {
 
     /// The shared places, such as `/tmp`, of which the process has its own.
     pub fn places(&self) -> &[&'static str] {
-        &self.places
+        &self.own.places
+    }
+
+    pub(crate) fn own(&self) -> &Own {
+        &self.own
     }
 
     /// Returns `None` while the process runs, else its end.
@@ -228,6 +241,7 @@ impl Process {
         state.ended = Some(ending);
         let group = state.group.take();
         starter::tidy(Remains {
+            init: state.init.take(),
             group,
             ..Remains::default()
         });
@@ -242,9 +256,15 @@ impl Drop for Process {
     fn drop(&mut self) {
         if self.poll().is_none() {
             let group = self.state().group.take();
+            let init = self.state().init.take();
             let pid = Some(self.pid);
             let mark = self.mark;
-            starter::tidy(Remains { pid, group, mark });
+            starter::tidy(Remains {
+                pid,
+                init,
+                group,
+                mark,
+            });
         }
     }
 }

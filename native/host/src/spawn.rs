@@ -17,10 +17,10 @@ use crate::landlock::{self, Access};
 use crate::mark::Mark;
 use crate::network::Network;
 use crate::pacing;
-use crate::places::Places;
+use crate::places::{Own, Places};
 use crate::process::{Applied, Process};
 use crate::seccomp::{self, UnixSockets};
-use crate::starter::{self, Remains};
+use crate::starter::{self, Remains, Started};
 use crate::streams::Streams;
 use crate::sys;
 
@@ -66,6 +66,12 @@ pub struct Request {
     pub writable: Vec<PathBuf>,
     /// Other paths that the command may read and run.
     pub readable: Vec<PathBuf>,
+    /// Paths without links that mounts hide from a command of our own user, except what it may write or read in them.
+    pub hidden: Vec<PathBuf>,
+    /// Other names of files that it may use: the links on their way stay visible.
+    pub names: Vec<PathBuf>,
+    /// Whether our user's session, with its bus or SSH agent, has sockets with a path, and whether it has abstract ones.
+    pub session_sockets: (bool, bool),
     /// Name of its control group, below ours; begins with `swarmlet`.
     pub cgroup: Option<PathBuf>,
     /// Sockets of container engines at other than the usual places, or that may appear later.
@@ -141,14 +147,18 @@ fn group(request: &Request) -> Result<Option<Group>, HostError> {
 }
 
 fn attempt(request: &Request, group: Option<Group>) -> Result<Process, Attempt> {
-    let mut protection = Protection::new(request, group.as_ref())?;
+    let places = Places::of(request).map_err(at(Step::Places.words()))?;
+    let own = places
+        .as_ref()
+        .map(Places::own)
+        .cloned()
+        .unwrap_or_default();
+    let mut protection = Protection::new(request, group.as_ref(), &own)?;
     let mark = Mark::next(request.cgroup.as_deref(), request.leased);
     let entrances = match &group {
         Some(group) => group.entrances().map_err(|_| Attempt::Group)?,
         None => Entrances::default(),
     };
-    let places = Places::of(request);
-    let own_places = places.as_ref().map_or(Vec::new(), |one| one.own().to_vec());
     let (streams, output) = Streams::piped()?;
     Streams::give(request, &output)?;
     let network = if request.offline {
@@ -166,12 +176,12 @@ fn attempt(request: &Request, group: Option<Group>) -> Result<Process, Attempt> 
         streams,
     )?;
     match launch(plan) {
-        Ok(pid) => {
+        Ok(started) => {
             if protection.paced.or(request.lent.1).is_some() {
-                pacing::hold(pid, mark, protection.paced, request.lent.1);
+                pacing::hold(started.pid, mark, protection.paced, request.lent.1);
             }
             let applied = protection.applied;
-            Process::new(pid, Some(output), applied, own_places, group, mark)
+            Process::new(started, Some(output), applied, own, group, mark)
                 .map_err(|cause| at("watching it")(cause).into())
         }
         Err(cause) => {
@@ -196,11 +206,12 @@ pub fn spawn_beside(
     let bounds = process.with_group(|group| {
         let entrances = group.map_or(Ok(Entrances::default()), Group::entrances);
         let entrances = entrances.map_err(at(Step::Group.words()))?;
-        Ok((Protection::new(request, group)?, entrances))
+        Ok((Protection::new(request, group, process.own())?, entrances))
     });
     let gone = || Err(failed("starting a command beside it", "it has ended"));
     let (mut protection, entrances) = bounds.unwrap_or_else(gone)?;
-    let places = Places::those_of(process.pid(), process.places(), &request.directory);
+    let places = Places::those_of(process.pid(), process.own(), request)
+        .map_err(at("entering the workload's mounts"))?;
     let mark = process.mark();
     let (streams, output) = match streams {
         Some(streams) => {
@@ -227,15 +238,15 @@ pub fn spawn_beside(
         mark,
         streams,
     )?;
-    let pid = launch(plan).map_err(|cause| explain(request, cause).into_error())?;
-    Process::guest(pid, output, protection.applied).map_err(at("watching it"))
+    let started = launch(plan).map_err(|cause| explain(request, cause).into_error())?;
+    Process::guest(started, output, protection.applied).map_err(at("watching it"))
 }
 
 /// Starts a plan; when memory runs out, the kernel kills the new process before the agent.
-fn launch(plan: Plan) -> Result<i32, Failed> {
-    let pid = starter::start(plan)?;
-    let _ = fs::write(format!("/proc/{pid}/oom_score_adj"), OOM_SCORE);
-    Ok(pid)
+fn launch(plan: Plan) -> Result<Started, Failed> {
+    let started = starter::start(plan)?;
+    let _ = fs::write(format!("/proc/{}/oom_score_adj", started.pid), OOM_SCORE);
+    Ok(started)
 }
 
 /// Prepares everything that a child needs.
@@ -319,7 +330,7 @@ struct Protection {
 }
 
 impl Protection {
-    fn new(request: &Request, group: Option<&Group>) -> Result<Self, HostError> {
+    fn new(request: &Request, group: Option<&Group>, own: &Own) -> Result<Self, HostError> {
         let by_group = |resource| group.and_then(|group| group.how(resource));
         let files = request
             .max_files
@@ -365,11 +376,9 @@ impl Protection {
             (None, false) => UNENFORCED,
         };
         let ruleset = ruleset(request)?;
-        let files = ruleset
-            .as_ref()
-            .map_or(UNENFORCED, |_| landlock::describe(landlock::version()));
+        let files = describe_files(own_user(request), own.view);
         let exposed = !own_user(request) && engines::within_reach(&request.engines);
-        let filter = filter(if exposed {
+        let filter = filter(if exposed || reaches_session(request, own) {
             UnixSockets::Refused
         } else {
             UnixSockets::Allowed
@@ -391,6 +400,23 @@ impl Protection {
             ],
         })
     }
+}
+
+/// Returns the name of what keeps a workload from the files of the agent and of other workloads.
+pub(crate) fn describe_files(own_user: bool, has_view: bool) -> &'static str {
+    match landlock::version() {
+        0 if own_user => "own user",
+        0 if has_view => "mounts",
+        version => landlock::describe(version),
+    }
+}
+
+/// Returns whether only a ban on all Unix sockets keeps a workload from the session of our user.
+fn reaches_session(request: &Request, own: &Own) -> bool {
+    let ((has_named, has_abstract), version) = (request.session_sockets, landlock::version());
+    let by_path = has_named && !own.view && version < landlock::NAMED_SOCKETS_SINCE;
+    let by_name = has_abstract && version < landlock::ABSTRACT_SOCKETS_SINCE;
+    !own_user(request) && (by_path || by_name)
 }
 
 /// Returns the name of the protection of container engines on this machine from a workload.
@@ -425,6 +451,7 @@ fn ruleset(request: &Request) -> Result<Option<OwnedFd>, HostError> {
     let access = Access {
         writable: &writable,
         readable: &request.readable,
+        shares_user: !own_user(request),
     };
     landlock::ruleset(&access)
         .and_then(|ruleset| ruleset.map(sys::out_of_the_way).transpose())

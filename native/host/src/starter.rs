@@ -19,6 +19,7 @@ use crate::child::{self, Failed, Plan};
 use crate::clone::{self, START};
 use crate::mark::Mark;
 use crate::pacing;
+use crate::pids::Siblings;
 use crate::registry::{self, Birth};
 use crate::session::Whole;
 use crate::sys::{self, Wait};
@@ -44,20 +45,27 @@ struct Start {
     answer: Sender<Result<Child, Failed>>,
 }
 
-#[derive(Default)]
 struct Progress {
     birth: Arc<Birth>,
     began: OnceLock<Instant>,
 }
 
+/// A command that runs, and the init of its namespace of numbers if that is new.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Started {
+    pub(crate) pid: i32,
+    pub(crate) init: Option<i32>,
+}
+
 /// A started child, which is ended if no caller takes it.
-struct Child(Option<i32>);
+struct Child(Option<Started>);
 
 impl Drop for Child {
     fn drop(&mut self) {
-        if self.0.is_some() {
+        if let Some(Started { pid, init }) = self.0 {
             tidy(Remains {
-                pid: self.0,
+                pid: Some(pid),
+                init,
                 ..Remains::default()
             });
         }
@@ -83,8 +91,10 @@ struct Starter {
 
 static STARTER: Mutex<Option<Starter>> = Mutex::new(None);
 
-/// Starts a plan and returns the number of the child, which is then owned.
-pub(crate) fn start(plan: Plan) -> Result<i32, Failed> {
+/// Starts a plan and returns the numbers of its processes, which are then owned.
+pub(crate) fn start(plan: Plan) -> Result<Started, Failed> {
+    let siblings = plan.pids().map(|_| Siblings::new());
+    let birth = Arc::new(Birth::new(siblings.transpose().map_err(Failed::Fork)?));
     let gone = || Failed::Fork(io::ErrorKind::BrokenPipe.into());
     let starter = starter().map_err(Failed::Fork)?;
     let threads = starter.threads.load(Ordering::Relaxed);
@@ -92,7 +102,10 @@ pub(crate) fn start(plan: Plan) -> Result<i32, Failed> {
         let _ = starter.hire(); // else the child waits for a thread
     }
     let (answer, answered) = mpsc::channel();
-    let progress = Arc::new(Progress::default());
+    let progress = Arc::new(Progress {
+        birth,
+        began: OnceLock::new(),
+    });
     let wanted = Start {
         plan,
         progress: Arc::clone(&progress),
@@ -112,7 +125,7 @@ pub(crate) fn start(plan: Plan) -> Result<i32, Failed> {
             Err(RecvTimeoutError::Timeout) => {}
         }
     }
-    if let Some(pid) = progress.birth.pid() {
+    for pid in progress.birth.pids() {
         let _ = sys::kill(pid, libc::SIGKILL);
     }
     if answered.recv_timeout(DYING).is_err() {
@@ -210,22 +223,45 @@ fn begin(wanted: Start, waiting: &AtomicUsize) {
     registry::owned().born(&progress.birth);
     // This comes before the answer: the caller may request the next child at once, and this thread is free for it.
     waiting.fetch_sub(1, Ordering::Relaxed);
+    let birth = &progress.birth;
+    let [init, command] = birth.siblings.as_ref().map_or([None; 2], Siblings::pids);
+    let pid = command.or(birth.pid());
+    if let (Some(_), Some(child)) = (command, birth.pid()) {
+        reap_child(child);
+    }
+    let child = Child(pid.map(|pid| Started { pid, init }));
+    let made = match made {
+        Ok(()) if birth.siblings.is_some() && command.is_none() => {
+            Err(Failed::Fork(io::ErrorKind::Interrupted.into())) // the child was killed
+        }
+        other => other,
+    };
     let _ = match made {
-        Ok(pid) => answer.send(Ok(Child(Some(pid)))),
+        Ok(()) => answer.send(Ok(child)),
         Err(failed) => {
-            if let (Some(pid), Failed::At(..)) = (progress.birth.pid(), &failed) {
+            if let (Some(pid), Failed::At(..)) = (pid, &failed) {
                 let _ = sys::wait(pid, Wait::Sleep); // the child is about to end by itself
             }
-            drop(Child(progress.birth.pid()));
+            drop(child);
             answer.send(Err(failed))
         }
     };
+}
+
+/// Ends and reaps a child whose only job was to make the command's process.
+fn reap_child(pid: i32) {
+    let _ = sys::kill(pid, libc::SIGKILL);
+    let _ = sys::wait(pid, Wait::Sleep);
+    let _ = sys::wait(pid, Wait::Reap);
+    registry::owned().remove(pid);
 }
 
 /// The remains of a workload: a child to reap, a group to remove.
 #[derive(Debug, Default)]
 pub(crate) struct Remains {
     pub(crate) pid: Option<i32>,
+    /// The init of its namespace of numbers.
+    pub(crate) init: Option<i32>,
     pub(crate) group: Option<Group>,
     pub(crate) mark: Option<Mark>,
 }
@@ -248,9 +284,16 @@ impl Remains {
                 self.pid = None;
             }
         }
+        if let Some(init) = self.init {
+            let _ = sys::kill(init, libc::SIGKILL);
+            if !matches!(sys::wait(init, Wait::Reap), Ok(None)) {
+                registry::owned().remove(init);
+                self.init = None;
+            }
+        }
         if self.pid.is_none() && self.group.as_mut().is_none_or(Group::remove) {
             self.group = None;
         }
-        self.pid.is_none() && self.group.is_none()
+        self.pid.is_none() && self.init.is_none() && self.group.is_none()
     }
 }

@@ -8,9 +8,11 @@
 
 #![allow(unsafe_code)]
 
+use std::ffi::{CStr, OsStr};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::thread;
@@ -19,7 +21,7 @@ use crate::registry;
 use crate::sys;
 
 /// A program that every system has, and that waits for its input and repeats it.
-const WAITS: &str = "/bin/cat";
+pub(crate) const WAITS: &CStr = c"/bin/cat";
 
 /// A mapping of users: first number inside, first outside, and how many. It maps all but 0.
 const EVERYBODY: &str = "1 1 4294967294";
@@ -62,11 +64,11 @@ impl Right {
 ///
 /// A namespace is made with a process in it, and lasts as long as it is open here. Its users are set by files of that
 /// process in `/proc`. These are closed to all for a copy of this process, and open to the user for another program.
-fn make() -> io::Result<OwnedFd> {
+pub(crate) fn make() -> io::Result<OwnedFd> {
     // The lock is held until the child is gone, so that no other code reaps it.
     let _owned = registry::owned();
     sys::keep_ended_children();
-    let mut command = Command::new(WAITS);
+    let mut command = Command::new(OsStr::from_bytes(WAITS.to_bytes()));
     command.env_clear().stdin(Stdio::piped());
     command.stdout(Stdio::piped()).stderr(Stdio::null());
     // SAFETY: one call into the kernel with a number.
@@ -111,10 +113,12 @@ fn wait_until_running(child: &mut Child) -> io::Result<()> {
 }
 
 /// Runs `attempt` in a process of its own, because no thread can enter a user namespace.
-fn succeeds_in_a_process(attempt: impl Fn() -> libc::c_int + Send + Sync + 'static) -> bool {
+pub(crate) fn succeeds_in_a_process(
+    attempt: impl Fn() -> libc::c_int + Send + Sync + 'static,
+) -> bool {
     let _owned = registry::owned();
     sys::keep_ended_children();
-    let mut command = Command::new(WAITS);
+    let mut command = Command::new(OsStr::from_bytes(WAITS.to_bytes()));
     command.env_clear().stdin(Stdio::null());
     command.stdout(Stdio::null()).stderr(Stdio::null());
     // SAFETY: the copy of this process does only what its caller promises, and becomes a program.

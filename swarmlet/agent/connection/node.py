@@ -16,7 +16,7 @@ from typing import NamedTuple
 import msgspec
 
 from swarmlet import __version__
-from swarmlet._native import ClientTls, KeyPair
+from swarmlet._native import ClientTls, KeyPair, has_own_processes
 from swarmlet.agent.connection.batches import batches
 from swarmlet.agent.connection.dialer import Dialer, coordinators
 from swarmlet.agent.connection.reconnect import GREETING_S
@@ -46,7 +46,7 @@ from swarmlet.model import agent_facts, low_data
 from swarmlet.model.cloud import Cloud
 from swarmlet.model.compatibility import PROTOCOL
 from swarmlet.model.devices import Lent
-from swarmlet.model.profile import Profile, with_engine
+from swarmlet.model.profile import UNENFORCED, Profile, with_engine
 from swarmlet.model.restores import Copied, Restore, copied_by
 from swarmlet.model.volumes import latest
 from swarmlet.system.open_files import most_connections
@@ -253,7 +253,12 @@ class Node:
     def _find_facts(self) -> frozenset[str]:
         """Return the facts about this node that the coordinator needs to place workloads."""
         config, has_waiter = self._dialer.config, self.updater is not None and self.updater.parent.waits
+        enforced = self.profile.enforcement
+        is_unisolated = enforced.files == UNENFORCED and not config.allow_unisolated
         holds = {
+            agent_facts.UNISOLATED: is_unisolated,
+            agent_facts.SHARES_PROC: not config.allow_unisolated and not has_own_processes(),
+            agent_facts.METADATA_CLOSED: enforced.network != UNENFORCED and not can_bar(),
             agent_facts.UNGUARDED: dies_with_container(has_waiter=has_waiter),
             agent_facts.HOST_PORTS: bool(config.host_ports),
             agent_facts.APART: can_bar(),

@@ -141,7 +141,7 @@ def _metadata(node: NodeView) -> str:
         return ""
     if node.profile.enforcement.network == UNENFORCED:
         return "the cloud's metadata service is open to all workloads (docs/guides/clouds.md)"
-    return "the cloud's metadata service is blocked for processes and strict containers, and open to others"
+    return "the cloud's metadata service is blocked for workloads without cloud_metadata"
 
 
 def _python(node: NodeView) -> str:

@@ -121,6 +121,8 @@ class Demand(NamedTuple):
     lasting: bool = False  # it stays off machines that may be taken away
     spread_by: tuple[str, ...] = ()  # labels over whose values its replicas spread
     spreads_strictly: bool = False  # the workload names these labels
+    restricted: bool = False  # it is a process of a restricted user
+    metadata: bool = False  # it is a process that asks for the cloud's metadata service
 
     def most(self, facts: NodeFacts) -> int | None:
         """Return the most concurrent replicas on a node; ``None`` when only its room limits them."""
@@ -256,6 +258,8 @@ def demand_of(spec: WorkloadSpec) -> Demand:
         lasting=keeps_data and not accepts_interruptible(constraints),
         spread_by=spec.spread_by or (() if spec.mode in {Mode.BATCH, Mode.DAEMON} else (ZONE,)),
         spreads_strictly=bool(spec.spread_by),
+        restricted=bool(spec.restricted),
+        metadata=bool(spec.cloud_metadata) and not spec.kind.needs_engine,
     )
 
 

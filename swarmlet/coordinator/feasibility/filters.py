@@ -16,7 +16,15 @@ from typing import NamedTuple
 
 from swarmlet.coordinator.feasibility.facts import CPU_LIMIT, MEMORY_LIMIT, Demand, NodeFacts, Usage
 from swarmlet.link.messages import MOST_ASSIGNMENTS
-from swarmlet.model.agent_facts import APART, HOST_PORTS, PRIVILEGED, UNGUARDED
+from swarmlet.model.agent_facts import (
+    APART,
+    HOST_PORTS,
+    METADATA_CLOSED,
+    PRIVILEGED,
+    SHARES_PROC,
+    UNGUARDED,
+    UNISOLATED,
+)
 from swarmlet.model.compatibility import describe_outdated
 from swarmlet.model.constraints import Constraint, explain
 from swarmlet.model.devices import asked, find_lent
@@ -281,7 +289,17 @@ def _class(demand: Demand, facts: NodeFacts) -> str | None:
 
 
 def _isolation(demand: Demand, facts: NodeFacts) -> str | None:
-    """Refuse strict isolation where the kernel cannot enforce it; the engine isolates containers."""
+    """Refuse a process whose sandbox the node cannot make as needed; the engine isolates containers."""
+    if demand.restricted and not facts.agent.facts.isdisjoint({SHARES_PROC, UNISOLATED}):
+        return (
+            "the node cannot hide other workloads from a restricted user's process; to accept that, set"
+            " SWARM_ALLOW_UNISOLATED=true on that node"
+        )
+    if demand.metadata and METADATA_CLOSED in facts.agent.facts:
+        return (
+            "the node's processes share one user, which is blocked from the cloud's metadata service; to"
+            " allow cloud_metadata, run its agent as root (docs/guides/clouds.md)"
+        )
     if not demand.strict or demand.kind.needs_engine or not facts.gaps:
         return None
     return f"isolation is strict, but the node cannot fully enforce: {', '.join(facts.gaps)}"

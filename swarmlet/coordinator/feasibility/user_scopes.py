@@ -44,6 +44,12 @@ def kept_within(scope: str, spec: WorkloadSpec) -> WorkloadSpec:
     return replace(spec, constraints=(*spec.constraints, condition(scope).text))
 
 
+def restrict_workload(scope: str, spec: WorkloadSpec) -> WorkloadSpec:
+    """Return a workload as a restricted user runs it: in her scope, and a process only if isolated."""
+    spec = kept_within(scope, spec)
+    return spec if spec.kind.needs_engine else replace(spec, restricted=True)
+
+
 def contradiction(scope: str, spec: WorkloadSpec) -> str:
     """Return the constraint of a workload that no node of a scope can meet, or an empty text."""
     key, _, value = scope.partition("=")

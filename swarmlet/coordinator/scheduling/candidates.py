@@ -20,6 +20,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.ranking import Ranking
 from swarmlet.coordinator.scheduling.scoring import Row, worth
 from swarmlet.coordinator.scheduling.spread import Spread
+from swarmlet.model.agent_facts import UNISOLATED
 from swarmlet.model.records import AssignmentRecord
 
 #: Why a node gets no more tasks of a batch for now.
@@ -273,6 +274,8 @@ class Candidates:
         same, load = self._replica_counts.get(uid, 0), self._pool.loads.of(uid)
         facts = group.facts
         if facts.unanswered and self._demand.lasting:  # it may be a spot machine, so it is the last choice
+            facts = facts._replace(falters=True)
+        if UNISOLATED in facts.agent.facts and not self._demand.kind.needs_engine:  # it may refuse a process
             facts = facts._replace(falters=True)
         parts = worth(facts, usage, self._demand.resources, same, load)
         row = self._rows[uid] = Row(-sum(parts), name, uid, parts)

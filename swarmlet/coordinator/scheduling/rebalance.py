@@ -20,6 +20,8 @@ from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.scheduling.volume_affinity import stays
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store.work_commands import Steer
+from swarmlet.errors import Code
+from swarmlet.model.agent_facts import UNISOLATED
 from swarmlet.model.causes import cause_of
 from swarmlet.model.membership import NodeState
 from swarmlet.model.node_conditions import NODE_FAULTS, is_ill
@@ -33,6 +35,9 @@ from swarmlet.model.workload import RestartPolicy
 STEADY_MS: Final = 60_000
 #: How long a replica waits on a node that is at fault: an engine may start late after a boot.
 STRANDED_MS: Final = 20_000
+
+#: The errors of a start after which another node is tried.
+_STRANDING = (*NODE_FAULTS, Code.NOT_ISOLATED)
 
 
 class Move(NamedTuple):
@@ -89,10 +94,12 @@ def going_back(cluster: ClusterState, now_ms: int) -> Iterator[Move]:
 
 def stranded(cluster: ClusterState, now_ms: int) -> Iterator[Move]:
     """Yield replicas that do not start by a fault of their node, and that a sound node takes."""
-    for node_uid in [uid for uid, ailments in cluster.ailments.items() if is_ill(ailments)]:
+    ill = [uid for uid, ailments in cluster.ailments.items() if is_ill(ailments)]
+    unisolated = [uid for uid in cluster.nodes if UNISOLATED in cluster.agent_of(uid).facts]
+    for node_uid in dict.fromkeys((*ill, *unisolated)):
         for record in cluster.live_on(node_uid):
             workload = cluster.workloads[record.workload_id]
-            is_stuck = record.state is AssignmentState.PREPARING and cause_of(record).code in NODE_FAULTS
+            is_stuck = record.state is AssignmentState.PREPARING and cause_of(record).code in _STRANDING
             is_tied = _never_moves(workload) or workload.changing
             if not is_stuck or now_ms - record.state_since_ms < STRANDED_MS or record.stop or is_tied:
                 continue

@@ -17,6 +17,7 @@ from typing import Any
 
 from swarmlet import _native
 from swarmlet.errors import Code, SwarmletError, error, from_native
+from swarmlet.link.metadata_block import can_bar, exempt_user
 from swarmlet.model.spec import File, Network
 from swarmlet.model.text import program_name
 from swarmlet.model.workload import Assignment, OnPartition, Resources
@@ -32,7 +33,8 @@ from swarmlet.workloads.processes.ports import Ports
 from swarmlet.workloads.processes.python_packages import Environment, Packages, command_of, variables_of
 from swarmlet.workloads.processes.readable_paths import Readable
 from swarmlet.workloads.processes.run import MOST_PROCESSES, FindHint, ProcessRun
-from swarmlet.workloads.processes.user_names import PREFIX, RECORDS, UserNames, account_files, own_name
+from swarmlet.workloads.processes.session_sockets import SessionSockets, find_session_sockets
+from swarmlet.workloads.processes.user_names import PREFIX, RECORDS, UserNames, account_files, boot, own_name
 from swarmlet.workloads.processes.workdirs import TEMPORARY, WorkDirs
 from swarmlet.workloads.resources.grants import Grant, ResourceProviders
 
@@ -96,6 +98,8 @@ class ProcessDriver:
         self._has_mounts = False
         #: Assignments that were cleaned after their end, and whether all of their files are gone.
         self._cleaned: dict[str, bool] = {}
+        #: The users that may reach the cloud's metadata service, by their assignments.
+        self._exempt: dict[str, int] = {}
         #: The job of each running replica, by its first process.
         self.running: dict[int, Job] = {}
         #: Called after a replica started or ended.
@@ -125,6 +129,8 @@ class ProcessDriver:
             self._cleaned.pop(name, None)
             if contents or assignment.spec.secrets or assignment.spec.volumes or assignment.spec.packages:
                 await self._starters.do(self._make, name, contents)
+            if assignment.spec.cloud_metadata and can_bar():
+                await self._starters.do(self._open_metadata, name)
             # Other replicas share what is compiled: the limits of this one do not apply.
             bounds = self._bounds(job) | {"memory_bytes": None, "cpu_cores": None, "leased": False}
             self._environments[name] = await self._packages.get(
@@ -138,7 +144,25 @@ class ProcessDriver:
     ) -> _native.Process:
         """Start the compiler of packages in the directory of a replica, and as its user."""
         readable = (*self._may_read(command, ""), *paths)
-        return _native.spawn(command, {}, str(self._work.path(name)), readable=readable, **bounds)
+        options = {**bounds, **self._find_private(command, "", bounds["uid"])}
+        return _native.spawn(command, {}, str(self._work.path(name)), readable=readable, **options)
+
+    def _open_metadata(self, name: str) -> None:
+        """Let the user of a replica reach the cloud's metadata service. Blocks on the disk."""
+        if (uid := self.uids.get(name) or self._make(name)) is not None:
+            self._exempt[name] = uid
+            with contextlib.suppress(OSError):  # a kernel without such rules blocks nothing
+                exempt_user(uid, is_exempt=True)
+
+    def _find_private(self, command: Sequence[str], path: str, uid: int | None) -> dict[str, Any]:
+        """Return the options that keep a process of the agent's own user from its files and session."""
+        if uid is not None:
+            return {}
+        return {
+            "hidden": self._readable.private,
+            "names": self._readable.list_names(command, path),
+            "session_sockets": find_session_sockets(int(boot())),
+        }
 
     def _make(self, name: str, files: Mapping[File, Path] | None = None) -> int | None:
         """Create a private directory; return the user id of its workload. Blocks on the disk."""
@@ -168,6 +192,8 @@ class ProcessDriver:
             extra_paths = [place.source for place in grant.places if not place.writable]
             extra_paths += python.paths
             bounds = {**self._bounds(job), **_device_bounds(grant), "hidden": {*grant.secret_env, *grant.env}}
+            if assignment.spec.proxy:  # it reaches its services through unix sockets
+                bounds["session_sockets"] = SessionSockets()
             begin = partial(self._begin, name, command, env, directory, extra_paths, **bounds)
             if assignment.spec.on_partition is OnPartition.STOP and self._guard is not None:
                 self._guard.cover()
@@ -261,6 +287,7 @@ class ProcessDriver:
             extra_paths = (*extra_paths, str(RECORDS))
         env = {"USER": user, "LOGNAME": user, **env}
         readable = (*self._may_read(command, env["PATH"]), *extra_paths)
+        bounds = self._find_private(command, env["PATH"], bounds["uid"]) | bounds
 
         def start(words: list[str], *, by_itself: bool = False, **options: Any) -> _native.Process:
             program_env, may_read = env, readable
@@ -287,7 +314,7 @@ class ProcessDriver:
             raise self._explained(failure, command) from failure
         self._has_mounts = bool(process.places)
         spawn_beside = partial(start, beside=process)
-        if process.applied["files"] == "unenforced":
+        if process.applied["files"] in {"unenforced", "own user"}:
             return process, None, spawn_beside
 
         def explain() -> str:
@@ -335,6 +362,7 @@ class ProcessDriver:
         """Free all that an assignment had; return whether its files are gone."""
         self.uids.pop(name, None)
         self.cgroups.pop(name, None)
+        self._close_metadata(name)
         self._user_names.remove(self._work.text_of(name))
         self._environments.pop(name, None)
         self._packages.leave(name)
@@ -343,6 +371,11 @@ class ProcessDriver:
         with contextlib.suppress(OSError):
             return await self._tidiers.do(self._work.remove, name)
         return False
+
+    def _close_metadata(self, name: str) -> None:
+        if (uid := self._exempt.pop(name, None)) is not None:
+            with contextlib.suppress(OSError):
+                exempt_user(uid, is_exempt=False)
 
     async def sweep(self, keep: Callable[[], Collection[Assignment]]) -> None:
         """Remove private directories and packages of all assignments not in ``keep()``."""
@@ -363,6 +396,8 @@ class ProcessDriver:
         """Stop the threads; no process can start after that."""
         self._starters.close()
         self._tidiers.close()
+        for name in list(self._exempt):
+            self._close_metadata(name)
         self._user_names.sweep(self._work.path(""))
 
     def _environment(self, assignment: Assignment, directory: str, port: int) -> dict[str, str]:
@@ -394,7 +429,7 @@ def unenforced(requested: Resources, applied: dict[str, str], *, of_devices: boo
         notes.append(
             "the workload is not isolated from this machine's container engine, which the agent has access to"
         )
-    if of_devices and applied.get("files") == "unenforced":
+    if of_devices and not applied.get("files", "landlock").startswith("landlock"):
         notes.append(
             "the workload can also access other devices of the same groups,"
             " because this kernel has no Landlock"

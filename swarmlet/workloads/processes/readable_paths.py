@@ -3,6 +3,8 @@
 Everything else is closed: homes, other workloads, coordinators, disks. The kernel accepts such a list but no
 exceptions from it (Landlock), so a directory with a closed entry is replaced by its other entries. The
 workload's own directory is added elsewhere.
+
+Where Landlock cannot close them, mounts hide the same paths from a process of the agent's own user.
 """
 # ruff: noqa: PTH110, PTH112, PTH115, PTH118, PTH120 - text all through: this is done for each workload
 
@@ -32,7 +34,11 @@ SYSTEM = (
     # names, and data about devices.
     "/run/systemd/resolve", "/run/systemd/userdb", "/run/resolvconf", "/run/NetworkManager", "/run/connman",
     "/run/netconfig", "/run/udev",
+    # The sockets that answer for names of hosts and users.
+    "/run/avahi-daemon", "/run/nscd", "/var/lib/sss/pipes", "/var/lib/sss/mc",
 )  # fmt: skip
+#: Links that programs expect on the way to those directories.
+_USUAL_LINKS = ("/etc/resolv.conf", "/var/run")
 #: Directories where administrators link programs that lie elsewhere.
 _LINKED = ("/usr/local/bin", "/usr/local/sbin", "/etc/alternatives", "/opt")
 #: System directories where users may have private files.
@@ -60,6 +66,8 @@ class Readable:
         self._files: tuple[str, ...] = ()
         self._closed: tuple[str, ...] = ()
         self._open: tuple[str, ...] = ()
+        #: The paths without links in which a process may use only what :meth:`paths_for` returns.
+        self.private: tuple[str, ...] = ()
         #: The last request, the end of its cache time, and all paths that its command may read.
         self._last: tuple[tuple[object, ...], float, tuple[str, ...]] = ((), 0.0, ())
 
@@ -77,6 +85,10 @@ class Readable:
         self._last = request, now + _SAME_S, paths
         return paths
 
+    def list_names(self, command: Sequence[str], path: str) -> tuple[str, ...]:
+        """Return the names by which ``command`` may use its files; they may lead over links."""
+        return (*_USUAL_LINKS, *self._lent_paths, sys.executable, *programs.files_of(command, path))
+
     def _look(self, files: Sequence[str]) -> None:
         # An agent that is root gives each workload a user of its own, who owns no file here.
         owner = os.geteuid() or None
@@ -85,6 +97,9 @@ class Readable:
         self._closed = tuple(map(os.path.realpath, closed))
         own = {path for place in _MIXED for path in protected_files.found_in(os.path.realpath(place), owner)}
         self._open = _outermost(part for place in SYSTEM for part in without(place, {*self._closed, *own}))
+        if owner is not None:
+            others = (entry.path for entry in _entries("/") if entry.is_dir(follow_symlinks=False))
+            self.private = _outermost({*others, *self._closed, *own} - {*SYSTEM, "/dev"})
         # Directories that the owner lends, and this agent's own program, may belong to the agent's user.
         further = (*self._lent_paths, *programs.files_of([sys.executable], ""), *_linked(self._open))
         self._open = _outermost((*self._open, *self._not_open_yet(further)))

@@ -29,6 +29,7 @@ class _Process(NamedTuple):
     session: int
     cpu_s: float
     memory_mb: float
+    parent: int
 
 
 class Machine:
@@ -46,8 +47,10 @@ class Machine:
             return None
         has_group = process.group != self._own
         family = [
-            member for member in self._all.values()
+            member for pid, member in self._all.items()
             if (member.group == process.group if has_group else member.session == process.session)
+            # Of the agent's children, only the init of a workload's process numbers leads no session.
+            and (member.parent != process.parent or member.session in {pid, process.session})
         ]  # fmt: skip
         return Measure(
             sum(member.cpu_s for member in family), sum(member.memory_mb for member in family), len(family)
@@ -64,7 +67,7 @@ def _look(name: str) -> _Process | None:
     # shared, or can be dropped.
     cpu_s = sum(map(int, stat[11:15])) / _TICKS
     memory_mb = max(0, int(pages[1]) - int(pages[2])) * _PAGE_MB
-    return _Process(read_text(f"/proc/{name}/cgroup"), int(stat[3]), cpu_s, memory_mb)
+    return _Process(read_text(f"/proc/{name}/cgroup"), int(stat[3]), cpu_s, memory_mb, int(stat[1]))
 
 
 def read_text(path: str) -> str:

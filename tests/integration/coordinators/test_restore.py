@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.fakes.ports import free_port
+from tests.fakes.process_ids import find_pid, say_id
 from tests.integration.clocks import Clocks
 from tests.integration.harness import BIN, eventually
 from tests.integration.hostile import refused, seen_off, small_disk
@@ -64,15 +65,15 @@ class Night(Clocks):
         assert done.returncode == 0, done.stderr
 
     def said(self, workload: str) -> str:
-        """Return what a workload wrote first: its process id."""
+        """Return the id of the process that a workload named in its output."""
 
         def told() -> str:
-            return self.stratoswarm("logs", workload).stdout.strip()
+            return str(find_pid(self.stratoswarm("logs", workload).stdout) or "")
 
         return eventually(told, f"{workload} telling its process id")
 
     def begin(self, workload: str) -> str:
-        self.stratoswarm_ok("run", "--name", workload, "--", "sh", "-c", "echo $$; exec sleep 900")
+        self.stratoswarm_ok("run", "--name", workload, "--", "sh", "-c", f"echo {say_id()}; exec sleep 900")
         return self.said(workload)
 
     def next_day(self, host: Host | None, bind: str) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.fakes.ports import free_port
+from tests.fakes.process_ids import find_pid, say_id
 from tests.integration.harness import World, eventually
 from tests.integration.home import Home
 from tests.integration.hostile import seen_off
@@ -37,10 +38,10 @@ class Moving(World):
         self.start_coordinator(*words, host=self.new, bind=self.new.address)
 
     def pid_of(self, name: str) -> str:
-        """Return what a workload wrote first: its process id."""
+        """Return the id of the process that a workload named in its output."""
 
         def told() -> str:
-            return self.stratoswarm("logs", name).stdout.strip()
+            return str(find_pid(self.stratoswarm("logs", name).stdout) or "")
 
         return eventually(told, f"{name} telling its pid")
 
@@ -55,7 +56,7 @@ def test_a_cluster_that_starts_at_another_address_and_port_has_its_members_back(
     world.start_coordinator(host=world.old, bind=world.old.address)
     device = world.device("pi", token=world.token(), host=world.far)
     world.wait_state("pi", "ready")
-    world.stratoswarm_ok("run", "--name", "steady", "--", "sh", "-c", "echo $$; exec sleep 600")
+    world.stratoswarm_ok("run", "--name", "steady", "--", "sh", "-c", f"echo {say_id()}; exec sleep 600")
     pid = world.pid_of("steady")
     world.move(free_port())
     world.wait_state("pi", "ready", FOUND_S)

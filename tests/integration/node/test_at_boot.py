@@ -151,21 +151,10 @@ def test_one_line_of_root_gives_a_node_that_stays(boot, cluster, debian):
     leaves_no_trace(device, "root")
 
 
-@pytest.mark.parametrize("may_filter", [True, False])
 @pytest.mark.parametrize("debian", [12, 13])
-def test_a_process_that_sends_and_closes_at_once_loses_nothing_unreported(
-    boot, cluster, tmp_path, debian, may_filter
-):
-    """An agent that may filter its sockets loses nothing; one that may not says when it has dropped data.
-
-    These kernels forget the user of a closed socket, and all workloads have the agent's user anyway. Updated
-    kernels reserve filters for ``CAP_NET_ADMIN``, so that capability stands in for an earlier kernel here.
-    """
+def test_a_process_that_sends_and_closes_at_once_loses_nothing(boot, cluster, tmp_path, debian):
+    """These kernels forget the user of a closed socket, and all workloads have the agent's user anyway."""
     device = boot(roots.debian(debian), debian)
-    if may_filter:
-        folder = "/etc/systemd/system/swarmlet.service.d"
-        lines = "[Service]\nCapabilityBoundingSet=CAP_NET_ADMIN\nAmbientCapabilities=CAP_NET_ADMIN\n"
-        device.run(f"mkdir -p {folder} && cat >{folder}/filter.conf", stdin=lines)
     device.run("sh", stdin=cluster.line())
     listening = 'IO::Socket::INET->new(LocalAddr => "127.0.0.1:$ENV{SWARM_PORT}", Listen => 99)'
     sink = f"$| = 1; $s = {listening}; print qq(listening\\n); print <$c> while $c = $s->accept"
@@ -183,11 +172,10 @@ def test_a_process_that_sends_and_closes_at_once_loses_nothing_unreported(
         eventually(lambda: "listening" in cluster.ask("logs", "sink"), "the sink listening", 120)
 
     def is_accounted_for() -> bool:
-        is_reported = not may_filter and "dropped with their data" in cluster.ask("why", "source")
-        return is_reported or cluster.ask("logs", "sink").count("got") == 50
+        return cluster.ask("logs", "sink").count("got") == 50
 
     try:
-        eventually(is_accounted_for, "all messages, or a report of their loss", 120)
+        eventually(is_accounted_for, "all messages", 120)
     finally:
         print(cluster.ask("logs", "--app", "post"), cluster.ask("why", "source"))
 

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from tests.fakes.images import built_image
+from tests.fakes.process_ids import find_pid, say_id
 from tests.integration.harness import World, eventually
 
 
@@ -111,12 +112,12 @@ def test_a_command_ends_with_whoever_asked_for_it(cluster: World) -> None:
     up(cluster)
     mark = cluster.directory / "pi-1" / "work"
     with subprocess.Popen(
-        command(cluster, "-i", "web", "--", "sh", "-c", "echo $$ > number; echo up; exec sleep 1234"),
+        command(cluster, "-i", "web", "--", "sh", "-c", f"echo {say_id()} >number; echo up; exec sleep 1234"),
         stdin=subprocess.PIPE, stdout=subprocess.PIPE,
     ) as asked:  # fmt: skip
         assert asked.stdout is not None
         assert asked.stdout.readline() == b"up\n"
-        number = int(next(mark.glob("*/number")).read_text())
+        number = find_pid(next(mark.glob("*/number")).read_text())
         assert Path(f"/proc/{number}").exists()
         asked.kill()
     eventually(lambda: not Path(f"/proc/{number}").exists(), "the end of the command")

@@ -21,6 +21,7 @@ from swarmlet.model.workload import Assignment, Resources, RestartPolicy
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.processes.workdirs import FIRST_UID, UIDS
 from tests.fakes.images import build_program
+from tests.fakes.process_ids import find_pid, say_id
 from tests.integration.workload_node import WorkloadNode, workload_node
 from tests.unit.workloads.samples import assignment
 
@@ -216,13 +217,15 @@ def test_limits_are_enforced_where_the_kernel_can_and_said_where_it_cannot(
 
 def test_stopping_ends_the_whole_session_by_term_then_by_kill(tmp_path: Path) -> None:
     async def act(node: WorkloadNode) -> None:
-        polite = "trap 'echo bye; exit 0' TERM; sleep 1000 & echo child $!; wait"
-        stubborn = "trap '' TERM; sleep 1000 & echo child $!; while :; do sleep 1000; done"
+        polite = f"trap 'echo bye; exit 0' TERM; sleep 1000 & echo child {say_id('$!')}; wait"
+        stubborn = f"trap '' TERM; sleep 1000 & echo child {say_id('$!')}; while :; do sleep 1000; done"
         await node.run(
             shell(polite, name="p.0.1", workload="p"),
             shell(stubborn, name="s.0.1", workload="s", stop_grace_s=0.3),
         )
-        children = [int((await node.until_said("child ", name)).split()[1]) for name in ("p.0.1", "s.0.1")]
+        children = [
+            find_pid((await node.until_said("child ", name)).split()[1]) for name in ("p.0.1", "s.0.1")
+        ]
         assert all(map(alive, children))
         await node.run(
             shell(polite, name="p.0.1", workload="p", stop=True),
@@ -330,7 +333,7 @@ def test_who_fills_the_disk_is_ended(tmp_path: Path) -> None:
 
 def test_processes_die_with_a_killed_agent_and_are_started_again_from_the_journal(tmp_path: Path) -> None:
     name = str(uuid.uuid4())
-    work = shell("sleep 1000 & echo pids $$ $!; wait")
+    work = shell(f"sleep 1000 & echo pids {say_id()} {say_id('$!')}; wait")
     file = tmp_path / "assignments"
     file.write_bytes(msgspec.json.encode((work,)))
     agent = subprocess.Popen(
@@ -348,12 +351,11 @@ def test_processes_die_with_a_killed_agent_and_are_started_again_from_the_journa
     async def act(node: WorkloadNode) -> None:
         last = await node.until_state(State.RUNNING)
         assert last.restarts == 1
-        said = await node.until_said("pids ")  # what the killed one said is there too
-        while int(said.rpartition("pids ")[2].split()[0]) in before:
-            await asyncio.sleep(0.005)
-            said = await node.until_said("pids ")
-        first, second = map(int, said.rpartition("pids ")[2].split()[:2])
         await node.until(lambda: not any(map(alive, before)), "a process outlived its agent")
+        first = second = None
+        while not (first and second):  # what the killed one said is there too
+            await asyncio.sleep(0.005)
+            first, second = map(find_pid, (await node.until_said("pids ")).rpartition("pids ")[2].split()[:2])
         assert alive(first)
         await node.supervisor.stop_all("left")
         await node.until(lambda: not alive(first) and not alive(second), "a process is left")
@@ -371,8 +373,9 @@ def test_closing_the_agent_stops_processes_and_the_next_one_runs_them_again(tmp_
     pids: list[int] = []
 
     async def first(node: WorkloadNode) -> None:
-        await node.run(shell("echo pid $$; sleep 1000"))
-        pids.append(int((await node.until_said("pid ")).split()[1]))
+        await node.run(shell(f"echo pid {say_id()}; sleep 1000"))
+        pids.append(find_pid((await node.until_said("pid ")).split()[1]))
+        assert alive(pids[0])
 
     async def second(node: WorkloadNode) -> None:
         assert not alive(pids[0])

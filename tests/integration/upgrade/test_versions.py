@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from swarmlet import __version__
+from tests.fakes.process_ids import find_pid, say_id
 from tests.integration.harness import TODAY, Running, eventually
 from tests.integration.hostile import seen_off
 from tests.integration.released import FAKETIME, Dated, programs
@@ -49,7 +50,7 @@ def list_replicas(world: Dated, workload: str) -> list[tuple[str, int]]:
 def deploy(world: Dated, name: str, version: int = 1) -> None:
     """Deploy a process that writes its version and its process ID, without waiting for it."""
     service = {
-        "command": ["sh", "-c", f"echo {version} $$; exec sleep 86400"],
+        "command": ["sh", "-c", f"echo {version} {say_id()}; exec sleep 86400"],
         "update": {"healthy_for": "0s"},
     }
     (file := world.directory / f"{name}.yaml").write_text(json.dumps({"workloads": {name: service}}))
@@ -62,7 +63,8 @@ def find_process(world: Dated, name: str, version: int = 1) -> Path:
     def find() -> Path | None:
         words = world.stratoswarm("logs", name).stdout.split()[-2:]
         is_running = words[:1] == [str(version)] and list_replicas(world, name)
-        return Path("/proc", words[1]) if is_running and Path("/proc", words[1]).exists() else None
+        pid = find_pid(words[1]) if is_running else None
+        return Path("/proc", str(pid)) if pid else None
 
     return eventually(find, f"version {version} of {name} running")
 

@@ -102,9 +102,21 @@ def test_every_unit_of_the_system_may_open_low_ports():
     texts = [units.system_unit(NODE._replace(needs=need)) for need in needs]
     texts += [units.AGENT_UNIT + units.CONTAINERS_UNIT, (ROOT / "deploy/stratoswarm.service").read_text()]
     for text in texts:
-        assert last(text, "AmbientCapabilities") == "CAP_NET_BIND_SERVICE"
+        assert "AmbientCapabilities=CAP_NET_BIND_SERVICE" in lines(text)
         assert "CapabilityBoundingSet=CAP_NET_BIND_SERVICE" in lines(text)
         assert "CapabilityBoundingSet=" not in lines(text), "systemd adds lines up, until an empty one"
+
+
+def test_units_with_a_node_let_it_block_metadata_and_give_each_process_its_own_proc():
+    covering_proc = {"ProtectKernelTunables=yes", "ProtectKernelLogs=yes", "ProtectHostname=yes"}
+    with_node = [units.system_unit(NODE._replace(needs=Needs(root=root))) for root in (False, True)]
+    for text in (units.AGENT_UNIT, *with_node):
+        assert "AmbientCapabilities=CAP_NET_ADMIN" in lines(text)
+        assert last(text, "RestrictNamespaces") == "user mnt pid"
+        assert covering_proc.isdisjoint(lines(text))
+    alone = units.system_unit(NODE._replace(needs=Needs(node=False)))
+    assert covering_proc <= {*lines(alone)}
+    assert "CAP_NET_ADMIN" not in alone
 
 
 def test_the_addition_for_containers_is_known_as_releases_wrote_it_and_not_after_an_edit():

@@ -59,6 +59,7 @@ ACCEPTED = [
         (ListedFolder("films", "/srv/films"), ListedFolder("papers", "/home/ana/papers", read_only=True)),
     ),
     ("allow_exec", "yes", True),
+    ("allow_unisolated", "yes", True),
     ("privileged", "true", True),
     ("updates", "false", False),
     ("update_keys", "A" * 64 + ", " + "b" * 64, ("a" * 64, "b" * 64)),

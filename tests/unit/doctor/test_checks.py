@@ -327,3 +327,17 @@ def test_it_says_what_the_cluster_does_and_the_one_thing_that_helps(
 ) -> None:
     told = [one for one in checks.examine(seen).findings if one.check == check]
     assert any(found in one.found and fix in one.fix for one in told), told
+
+
+@pytest.mark.parametrize(
+    ("container", "fix"), [(True, "-e SWARM_RUN_AS=none"), (False, "run the agent as root")]
+)
+def test_a_kernel_without_landlock_gets_advice_that_needs_no_other_kernel(container: bool, fix: str) -> None:
+    def judge(files: str) -> checks.Finding:
+        enforcement = Enforcement("cgroup-v2", "cgroup-v2", "cgroup-v2", files, "seccomp", "user")
+        device = facts.Device(container=container, enforcement=enforcement)
+        return next(checks.isolation(GOOD._replace(device=device)))
+
+    assert judge("unenforced").fix.endswith(fix)
+    assert not judge("mounts").fix
+    assert not judge("own user").fix

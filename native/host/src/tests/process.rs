@@ -77,7 +77,7 @@ fn a_child_begins_in_the_group_that_it_is_for() {
             ruleset: None,
             filter: None,
         };
-        let pid = starter::start(plan).unwrap();
+        let pid = starter::start(plan).unwrap().pid;
         let mut said = String::new();
         read.read_to_string(&mut said).unwrap();
         assert_eq!(sys::wait(pid, Wait::Sleep).unwrap(), Some(Ended::Exited(0)));

@@ -34,6 +34,7 @@ async def permitted(
     refuse_in_place(context.access, specs)
     refuse_offsite(context.access, specs)
     refuse_privileged(context, specs)
+    _refuse_cloud_metadata(context.access, specs)
     granted = {Class.APPLICATION, Class.NEIGHBOUR} if is_repeated else set()
     named = (reference for spec in specs for reference in references.in_spec(spec))
     await check_names(context, (reference for reference in named if reference.kind not in granted))
@@ -63,6 +64,15 @@ def refuse_offsite(access: Access, specs: Iterable[WorkloadSpec]) -> None:
         raise invalid_request(
             "only an administrator may change or access the workloads that make off-site copies",
             "ask an administrator",
+        )
+
+
+def _refuse_cloud_metadata(access: Access, specs: Iterable[WorkloadSpec]) -> None:
+    """Keep a restricted user from the metadata service, which has the machine's role and its join token."""
+    if access.scope and any(spec.cloud_metadata for spec in specs):
+        raise invalid_request(
+            "a restricted user may not give a workload access to the cloud's metadata service",
+            "remove cloud_metadata, or ask an administrator",
         )
 
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace as changed
 
 from swarmlet.coordinator.control.access.roles import Access
 from swarmlet.coordinator.control.context import Context, Services, no_notes
-from swarmlet.coordinator.feasibility.user_scopes import has_workload, kept_within
+from swarmlet.coordinator.feasibility.user_scopes import has_workload, restrict_workload
 from swarmlet.coordinator.host.own_address import KnownAddress
 from swarmlet.coordinator.mesh.hub import Hub
 from swarmlet.coordinator.scheduling.explanations import SectionPlanning
@@ -89,7 +89,7 @@ def _services(whole: Services, section: Section, scope: str) -> Services:
         store=_MISSING,
         state_writer=_MISSING,
         mesh=cast("Hub", _Silent()),
-        allowed=lambda spec: kept_within(scope, spec),
+        allowed=lambda spec: restrict_workload(scope, spec),
         mint=_MISSING,
         pairing=_MISSING,
         transfers=_MISSING,

@@ -28,6 +28,7 @@ _OF_THE_NODE: Final = {
     Code.OVER_LIMIT,
     Code.DEVICE_MISSING,
     Code.PRIVILEGED_NOT_ALLOWED,
+    Code.NOT_ISOLATED,
     Code.VOLUME_LOST,
 } - {Code.SPAWN_FAILED}
 

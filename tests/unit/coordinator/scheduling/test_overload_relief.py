@@ -9,6 +9,7 @@ from swarmlet.coordinator.scheduling.overload_relief import OverloadRelief, reli
 from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.rebalance import STRANDED_MS, crowded_out, moving, stranded
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.model.agent_facts import UNISOLATED, Agent
 from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.health import Health
 from swarmlet.model.spec import Mode
@@ -98,3 +99,18 @@ def test_a_replica_leaves_a_node_that_cannot_start_it_for_a_sound_one(code: str,
     assert moving(made, stranded(made, later_ms)) == ((stuck.assignment_id,) if moves else (), ())
     ails(made, "uid-b", "cannot-start")
     assert not list(stranded(made, later_ms))
+
+
+def test_a_process_prefers_a_node_that_isolates_it_and_moves_there_when_it_is_refused() -> None:
+    stuck = replace(
+        assignment("w", node_uid="uid-a"),
+        state=AssignmentState.PREPARING,
+        reason="no",
+        cause=Cause(CauseKind.ERROR, "SWL-630"),
+    )
+    made = ClusterState(CLUSTER)
+    made.load([node("a"), node("b")], [workload("w", **SERVICE)], [stuck])
+    made.put_agent("uid-a", Agent(frozenset({UNISOLATED})))
+    assert moving(made, stranded(made, stuck.state_since_ms + STRANDED_MS)) == ((stuck.assignment_id,), ())
+    made.put_workload(workload("two", replicas=2))
+    assert plan(made, ["two"], GONE).place[0].node_uid == "uid-b"

@@ -437,3 +437,11 @@ async def test_a_stream_ends_when_another_part_is_theirs(tmp_path) -> None:
             async with asyncio.timeout(10):
                 while (await page.receive()).type is aiohttp.WSMsgType.TEXT:
                     pass
+
+
+async def test_her_processes_need_isolation_and_cannot_ask_for_the_clouds_credentials(tmp_path) -> None:
+    async with lab(tmp_path) as one:
+        made = await _run(one.far, one.token, name="isolated")
+        assert one.far.parts.cluster.workloads[made].spec.restricted is True
+        status, text = await one.say("POST", "/v1/workloads", WORK | {"name": "asks", "cloud_metadata": True})
+        assert (status, "metadata service" in text) == (400, True), text
