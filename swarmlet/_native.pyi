@@ -962,18 +962,29 @@ class Guard:
     def close(self) -> None:
         """Let it end what is left of this process's workloads, as if this process had ended; idempotent."""
 
-def listen_datagrams(stream: int, socket: int) -> None:
+def listen_datagrams(
+    stream: int,
+    socket: int,
+    admitted: Sequence[tuple[str, int]],
+    private: Sequence[tuple[str, int]],
+    relays: Sequence[tuple[str, int]],
+) -> None:
     """Pass datagrams between a UDP socket and a stream until the stream ends; both are copied.
 
     Args:
         stream: The descriptor of a local stream socket; the other side is :func:`connect_datagrams`.
         socket: The descriptor of the bound UDP socket.
+        admitted: The networks whose datagrams are passed on, each as its first address and its prefix length.
+        private: The networks whose clients are local; all others are marked as outside clients.
+        relays: The networks whose clients are marked so in any case.
 
     Raises:
         NativeError: ``carry-failed``: there is no thread or descriptor left.
     """
 
-def connect_datagrams(stream: int, host: str, port: int) -> None:
+def connect_datagrams(
+    stream: int, host: str, port: int, outside: tuple[Sequence[int], str, int] | None = None
+) -> None:
     """Pass datagrams between a stream and a program until the stream ends; the descriptor is copied.
 
     Each client of the other side has a socket of its own, so that the program can tell clients apart.
@@ -982,6 +993,9 @@ def connect_datagrams(stream: int, host: str, port: int) -> None:
         stream: The descriptor of a local stream socket; the other side is :func:`listen_datagrams`.
         host: The IP address of the program.
         port: Its UDP port.
+        outside: The way of outside clients, which then get addresses in 192.88.99.0/24: the descriptors of
+            UDP sockets with ``IP_PKTINFO`` in the program's network, and the program's address and port there.
+            Without a descriptor, their datagrams are dropped.
 
     Raises:
         NativeError: ``carry-failed``, as above.

@@ -178,7 +178,8 @@ class PortProxy:
         return [*list_unguarded(self._cluster, proxy, self._bind, self._is_only_here), *self._list_full()]
 
     def _is_only_here(self, workload_id: str) -> bool:
-        return not self.relays() and all(map(self._is_here, self._cluster.replicas(workload_id).homes))
+        homes = self._cluster.replicas(workload_id).homes
+        return bool(homes) and not self.relays() and all(map(self._is_here, homes))
 
     def _list_full(self) -> list[Note]:
         """Return a warning for the coordinator and each node that can hardly take further connections."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -10,9 +11,11 @@ from pathlib import Path
 import pytest
 
 from swarmlet import __version__
+from tests.fakes.ports import free_port
 from tests.fakes.process_ids import find_pid, say_id
 from tests.integration.harness import TODAY, Running, eventually
 from tests.integration.hostile import seen_off
+from tests.integration.namespaces import Network
 from tests.integration.released import FAKETIME, Dated, programs
 from tests.integration.three import Three
 
@@ -30,6 +33,24 @@ def world(tmp_path: Path) -> Iterator[Dated]:
 
 def restart_coordinator(world: Dated) -> None:
     assert world.coordinator.stop() == 0
+    world.start_coordinator()
+
+
+def upgrade_coordinator(world: Dated) -> None:
+    """Upgrade by hand, with the copy of the data directory that a rollback needs."""
+    assert world.coordinator.stop() == 0
+    shutil.copytree(world.cluster_dir, world.directory / "other", ignore=shutil.ignore_patterns("*.sock"))
+    world.of_cluster = TODAY
+    world.start_coordinator()
+
+
+def exchange_coordinator(world: Dated, version) -> None:
+    """Start a version on the other one of the two data directories."""
+    assert world.coordinator.stop() == 0
+    aside = world.cluster_dir.rename(world.directory / "aside")
+    (world.directory / "other").rename(world.cluster_dir)
+    aside.rename(world.directory / "other")
+    world.of_cluster = version
     world.start_coordinator()
 
 
@@ -124,40 +145,62 @@ def test_no_workload_stops_when_the_coordinator_is_rolled_back_after_its_nodes_w
     world: Dated,
 ) -> None:
     agent, _ = start_released_cluster(world)
-    world.of_cluster = world.of_devices = TODAY
-    restart_coordinator(world)
+    upgrade_coordinator(world)
+    world.of_devices = TODAY
     agent = restart_agent(world, agent)
     deploy(world, "later")
     processes = [find_process(world, name) for name in ("steady", "later")]
 
-    world.of_cluster = programs()
-    restart_coordinator(world)
+    exchange_coordinator(world, programs())
     eventually(lambda: names_both_versions(agent.output), "the agent refusing the coordinator")
     status = world.swarmlet("status", "--data-dir", str(world.directory / "pi"))
     assert "stratoswarm cluster update" in status.stdout + status.stderr, status
     world.wait_state("pi", "down", 90)
     assert all(process.exists() for process in processes)
 
-    world.of_cluster = TODAY
-    restart_coordinator(world)
+    exchange_coordinator(world, TODAY)
     world.wait_state("pi", "ready", 90)
     assert [find_process(world, name) for name in ("steady", "later")] == processes
 
 
-def test_the_last_release_runs_what_this_one_deployed_after_both_are_rolled_back(world: Dated) -> None:
-    world.start_coordinator()
-    agent = world.device("pi", token=world.token())
-    world.wait_state("pi", "ready")
-    deploy(world, "steady")
+def test_the_last_release_runs_its_workloads_again_after_both_are_rolled_back(world: Dated) -> None:
+    agent, _ = start_released_cluster(world)
+    upgrade_coordinator(world)
+    world.of_devices = TODAY
+    agent = restart_agent(world, agent)
     find_process(world, "steady")
     world.of_devices = programs()
     restart_agent(world, agent)
     process = find_process(world, "steady")
-    world.of_cluster = programs()
-    restart_coordinator(world)
+    exchange_coordinator(world, programs())
     world.wait_state("pi", "ready")
     assert find_process(world, "steady") == process
     assert world.stratoswarm("audit").returncode == 0
+
+
+@pytest.mark.netns
+def test_a_port_of_the_last_release_admits_anyone_and_is_a_problem_until_its_next_deployment(
+    world: Dated,
+) -> None:
+    web = {"command": ["sleep", "86400"], "ports": [{"publish": 8000}], "update": {"healthy_for": "0s"}}
+    (file := world.directory / "web.yaml").write_text(json.dumps({"workloads": {"web": web}}))
+    with Network() as net:
+        desk = net.host("desk")
+        world.of_cluster = programs()
+        world.start_coordinator(bind=desk.address, host=desk)
+        world.stratoswarm_ok("deploy", str(file), "--detach")
+        assert world.coordinator.stop() == 0
+        world.of_cluster = TODAY
+        world.start_coordinator(bind=desk.address, host=desk)
+        assert world.workload("web")["admits"] == {"8000": ["anyone"]}
+        assert "web admits clients from the internet at port 8000" in world.stratoswarm("problems").stdout
+
+        assert "who can reach it" in world.stratoswarm_ok("deploy", str(file), "--detach")
+        assert (world.workload("web")["admits"], world.workload("web")["version"]) == (
+            {"8000": ["private"]},
+            1,
+        )
+        assert "admits clients" not in world.stratoswarm("problems").stdout
 
 
 def test_a_device_does_not_join_an_earlier_coordinator(world: Dated) -> None:
@@ -199,7 +242,7 @@ def test_outdated_and_current_agents_probe_each_other_by_gossip(world: Dated) ->
         eventually(partial(probed, name, other), f"{name} being answered by {other}", 60)
 
 
-def test_three_coordinators_are_upgraded_by_hand_and_rolled_back_one_after_the_other(tmp_path: Path) -> None:
+def test_three_coordinators_are_upgraded_by_hand_one_after_the_other(tmp_path: Path) -> None:
     with seen_off(Three(tmp_path)) as group:
         group.of_cluster = programs()
         group.begin((), ())
@@ -214,11 +257,14 @@ def test_three_coordinators_are_upgraded_by_hand_and_rolled_back_one_after_the_o
         deploy(group, "steady")
         process = find_process(group, "steady")
 
-        for version, names in ((TODAY, others), (programs(), group.names)):
-            for name in names:
-                group.of_cluster = version
-                assert group.members[name].stop() == 0
-                group.leader(name)
-                group.token()
-                group.settle()
-            assert (len(group.heads()), process.exists()) == (1, True)
+        # An earlier coordinator would open this port to anyone.
+        publish = "run", "-d", "--name", "web", "-p", f"{free_port()}:", "--", "sleep", "60"
+        assert "SWL-736" in group.stratoswarm(*publish).stderr
+
+        for name in others:
+            assert group.members[name].stop() == 0
+            group.leader(name)
+            group.token()
+            group.settle()
+        assert (len(group.heads()), process.exists()) == (1, True)
+        assert "SWL-736" not in group.stratoswarm(*publish).stderr
