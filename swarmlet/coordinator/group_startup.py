@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import shutil
 from collections.abc import Awaitable
 from functools import partial
 from typing import Final
@@ -27,10 +26,10 @@ from swarmlet.coordinator.leader import Means, decide
 from swarmlet.coordinator.peers.group import Group
 from swarmlet.coordinator.peers.port_relay import Forwarding
 from swarmlet.coordinator.peers.standby import standby
-from swarmlet.coordinator.peers.watchdog import NEEDED_BYTES
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import DropCoordinator, TakeVote
+from swarmlet.coordinator.store.reserve import lacks_room
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.writer import LOOK_FOR_ROOM_S
 from swarmlet.coordinator.wiring import CoordinatorConfig
@@ -81,7 +80,7 @@ async def with_room(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event
         logger.error(  # noqa: TRY400
             "this coordinator is inactive until its disk has free space", extra={"why": failure.what}
         )
-        while not stop.is_set() and shutil.disk_usage(config.directory).free < NEEDED_BYTES:
+        while not stop.is_set() and lacks_room(config.directory):
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_FOR_ROOM_S):
                     await stop.wait()

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import enum
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
@@ -47,9 +47,12 @@ from swarmlet.coordinator.views.overview import (
     pin_notes,
     spread_notes,
 )
+from swarmlet.coordinator.views.problems.full_disks import describe_member_disk, describe_own_disk
 from swarmlet.coordinator.wiring import Wiring
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.link.local_nodes import is_here
 from swarmlet.model.address import Address, parse_address
+from swarmlet.model.coordinators import state_of_group
 from swarmlet.model.notes import Note
 from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.views import ClusterView
@@ -149,6 +152,7 @@ class Coordinator:
             Part(operate=problems.run),
             Part(operate=pending_objects.run),
             Part(notes=wiring.publishing.notes),
+            Part(notes=self._disk_notes),
             Part(notes=tuple if wiring.group is None else wiring.group.notes),
             # In a test restore the real cluster's nodes are not down, and its repository must not be pruned.
             Part(operate=notification_start.run if is_real else None, notes=wiring.outbox.notes),
@@ -395,18 +399,30 @@ class Coordinator:
         notes += (note for part in self._parts for note in part.notes())
         if wiring.members.network.state.directory.proxies or wiring.cluster.dashboard:
             notes += domains_of(self._services()).warnings()
-        if wiring.store.short_of_room:
-            summary = f"the disk that holds {wiring.config.directory} is full"
-            kinds = "removals, revocations, node states and node certificates"
-            notes.append(
-                Note(
-                    "disk",
-                    summary,
-                    f"only {kinds} are still recorded, using reserved space",
-                    "free some disk space",
-                )
-            )
         return notes
+
+    def _disk_notes(self) -> list[Note]:
+        """Return a note for each coordinator whose disk is full."""
+        cluster, group = self._wiring.cluster, self._wiring.group
+
+        def find_nodes(host: str | None) -> Iterator[str]:
+            """Yield the nodes on the machine with an address, or on this one."""
+            for uid, node in cluster.nodes.items():
+                if is_here(node.boot_id, node.seen) if host is None else node.seen == host:
+                    yield uid
+
+        if group is None:
+            directory = str(self._wiring.config.directory)
+            return [describe_own_disk(directory, find_nodes(None))] if cluster.is_disk_full() else []
+        listed, own = group.listed(), group.own_name()
+        return [
+            describe_member_disk(
+                member.name,
+                state_of_group(listed),
+                find_nodes(None if member.name == own else parse_address(member.api).host),
+            )
+            for member in group.find_full_disks(listed)
+        ]
 
     def _stats(self) -> dict[str, int]:
         wiring = self._wiring

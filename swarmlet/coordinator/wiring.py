@@ -55,6 +55,7 @@ from swarmlet.coordinator.state.housekeeping import Housekeeping
 from swarmlet.coordinator.state.repeat_counter import RepeatCounter
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store.commands import AnyCommand
+from swarmlet.coordinator.store.reserve import lacks_room
 from swarmlet.coordinator.store.results import Result, Snapshot
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.transfers.schedule import Transfers
@@ -133,7 +134,11 @@ class Wiring:
             snapshot.assignments,
             snapshot.versions,
         )
-        cluster.is_disk_full = (lambda: store.short_of_room) if group is None else group.watchdog.is_disk_full
+        cluster.is_disk_full = (
+            (lambda: store.short_of_room or lacks_room(config.directory))
+            if group is None
+            else group.watchdog.is_disk_full
+        )
         cluster.load_rest(snapshot.generations, snapshot.people)
         self.state_writer = state_writer = StateWriter(
             store, cluster, tasks, RepeatCounter(snapshot.tried), group

@@ -18,6 +18,7 @@ class Note(NamedTuple):
         step: What to do; two spaces stand before a command.
         kind: The kind of its problem.
         mark: Stands before the step in the sentence.
+        nodes: For a full disk, the uids of the nodes on the same machine.
     """
 
     key: str
@@ -26,6 +27,7 @@ class Note(NamedTuple):
     step: str = ""
     kind: ProblemKind = ProblemKind.NOTE
     mark: str = ";"
+    nodes: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         detail, step = self.detail and f": {self.detail}", self.step and f"{self.mark} {self.step}"

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterable, Iterator
-from functools import partial
-from typing import IO, Final
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -24,6 +23,7 @@ from swarmlet.transfer.messages import (
     packed,
     split,
 )
+from swarmlet.transfer.spool import Spool
 from swarmlet.transfer.tree_reader import Item, Stamp
 
 #: Smaller files are read again in each pass: remembering them would take more memory than it saves time.
@@ -77,20 +77,22 @@ class Sender:
             self._write(packed(replace(item.entry, chunks=self._send_content(item))))
 
     @contextlib.contextmanager
-    def spooling(self, spool: IO[bytes]) -> Iterator[None]:
-        """Write to a file instead of the receiver during a block, so that no slow line prolongs the block."""
+    def spooling(self, spool: Spool) -> Iterator[None]:
+        """Write to a spool during a block, so that no slow line prolongs the block."""
         self._write = spool.write
         try:
             yield
         finally:
             self._write = self._channel.send
 
-    def send_spool(self, spool: IO[bytes]) -> None:
-        """Send what :meth:`spooling` wrote."""
-        spool.seek(0)
-        for data in iter(partial(spool.read, CHUNK), b""):
+    def open_spool(self, folder: str) -> Spool:
+        """Return a spool in ``folder`` that leads to the receiver; the caller drains and closes it."""
+
+        def send(data: bytes | bytearray) -> None:
             self._channel.check()
             self._channel.send(data)
+
+        return Spool(folder, send)
 
     def finish(self, *, whole: bool) -> None:
         """Return when the receiver has stored everything; ``whole`` says that all trees were listed."""

@@ -17,7 +17,7 @@ from swarmlet.coordinator.host.own_address import KnownAddress
 from swarmlet.coordinator.store import dismissals, revisions
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import DismissProblem, ExpireDismissals
-from swarmlet.coordinator.views.problems import of_workloads, symptoms
+from swarmlet.coordinator.views.problems import full_disks, of_workloads, symptoms
 from swarmlet.coordinator.views.problems.causes import Problem, problems
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.brief_views import NodeRow
@@ -113,7 +113,7 @@ async def survey(context: Context) -> Survey:
     ]
     agent_of = context.services.cluster.agent_of
     found += (one for row in rows for one in symptoms.of_agent(row, agent_of(row.node_uid)))
-    found += map(symptoms.of_note, await context.services.notes())
+    found = [*full_disks.add_notes(found, await context.services.notes())]
     found += of_workloads.with_outages(context.services.cluster, await _of_workloads(context))
     dismissed = {} if context.access.scope else await context.reader.read(dismissals.dismissals)
     return Survey(found, rows, dismissed)

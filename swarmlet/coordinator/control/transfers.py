@@ -11,7 +11,7 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.applications import pool_of
 from swarmlet.coordinator.control.workloads.scaling import replica_to_move
 from swarmlet.coordinator.control.workloads.streams import Upgrade
-from swarmlet.coordinator.store.backup_records import INTO_FOLDER
+from swarmlet.coordinator.store.backup_records import BACKUP, INTO_FOLDER
 from swarmlet.coordinator.store.commands import SetAvailability
 from swarmlet.coordinator.store.work_commands import EnterReplica
 from swarmlet.coordinator.transfers import backups, move_plans
@@ -123,7 +123,7 @@ async def export(context: Context, ref: str, source: str) -> Upgrade:
     if sender is None:
         detail = f"{source} no longer has a volume of {application.name}"
         raise invalid_request(detail, "run the same command again")
-    await record(context, application.name, "volume backup", source)
+    await record(context, application.name, BACKUP, source)
     return Upgrade(sender())
 
 

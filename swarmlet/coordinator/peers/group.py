@@ -24,7 +24,7 @@ from swarmlet.coordinator.peers.connections import Peers
 from swarmlet.coordinator.peers.files import Files
 from swarmlet.coordinator.peers.keys import Keyrings
 from swarmlet.coordinator.peers.leader_tunnel import LeaderTunnel
-from swarmlet.coordinator.peers.members_view import Listing, notes_of
+from swarmlet.coordinator.peers.members_view import Listing, notes_of, select_full_disks
 from swarmlet.coordinator.peers.membership import Membership, MembershipParts
 from swarmlet.coordinator.peers.messages import HEADER, MEMBER, VERSION, PeerServer, group_key
 from swarmlet.coordinator.peers.peer_client import OtherCoordinators
@@ -46,6 +46,7 @@ from swarmlet.link.tls import Context, coordinator_context
 from swarmlet.model.coordinators import (
     CoordinatorList,
     CoordinatorRecord,
+    CoordinatorView,
 )
 from swarmlet.model.notes import Note
 from swarmlet.model.releases import is_higher
@@ -137,6 +138,7 @@ class Group:
         )  # fmt: skip
         self.places = AddressExchange(own.number, others, leadership, self.membership.record_place)
         self._search = AddressSearch(own.number, key, others, self.places)
+        self._full_disks = set[str]()
         self._listing = Listing(
             own.number, quorum, leadership, others, self._peers, self.ballots, self.devices, self.watchdog,
             self.ear.versions, self.places,
@@ -395,7 +397,14 @@ class Group:
 
     def notes(self) -> list[Note]:
         """Return a warning for people when something is wrong with the coordinators."""
-        return [Note("coordinators", text) for text in notes_of(self.listed())]
+        listed = self.listed()
+        return [Note("coordinators", text) for text in notes_of(listed, self.find_full_disks(listed))]
+
+    def find_full_disks(self, listed: CoordinatorList) -> list[CoordinatorView]:
+        """Return the members whose disk is full, or was when they last answered."""
+        full = select_full_disks(listed, self._full_disks)
+        self._full_disks = {member.name for member in full}
+        return full
 
     async def lead(self, endpoints: tuple[str, ...], cluster: ClusterState) -> None:
         """Do the leader's work for the group, until stopped."""

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
 from swarmlet import __version__
 from swarmlet._native import Quorum
-from swarmlet.coordinator.group.leader_health import DISK_FULL, Report
+from swarmlet.coordinator.group.leader_health import DISK_FULL, ENDING, Report
 from swarmlet.coordinator.group.leadership import Leadership
 from swarmlet.coordinator.group.votes import bears
 from swarmlet.coordinator.peers.addresses import AddressExchange
@@ -76,8 +76,21 @@ class Listing(NamedTuple):
         return Part.VOTES if number in self.leadership.voters else Part.FOLLOWS
 
 
-def notes_of(group: CoordinatorList) -> tuple[str, ...]:
-    """Return a warning for people when something is wrong with the coordinators."""
-    are_well = all(member.answers and not member.trouble for member in group.items)
-    is_safe = group.bears or len(group.items) < _SAFE
+def select_full_disks(group: CoordinatorList, before: Collection[str]) -> list[CoordinatorView]:
+    """Return the members with a full disk; ``before`` names those that had one at the last look.
+
+    A coordinator stops answering once its reserve is used up, and then cannot say why.
+    """
+    return [
+        member
+        for member in group.items
+        if member.trouble == DISK_FULL
+        or (member.name in before and (not member.answers or member.trouble == ENDING))
+    ]
+
+
+def notes_of(group: CoordinatorList, full: Collection[CoordinatorView]) -> tuple[str, ...]:
+    """Return a warning when something is wrong with the coordinators, other than the ``full`` disks."""
+    are_well = all(member in full or (member.answers and not member.trouble) for member in group.items)
+    is_safe = group.bears or full or len(group.items) < _SAFE
     return () if are_well and is_safe else (f"coordinators: {state_of_group(group)}",)

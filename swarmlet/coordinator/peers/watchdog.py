@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import shutil
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -26,12 +25,10 @@ from swarmlet.coordinator.nodes.heard_nodes import Attendance
 from swarmlet.coordinator.peers.callers import Callers
 from swarmlet.coordinator.peers.connections import Peers
 from swarmlet.coordinator.peers.peer_client import OtherCoordinators
-from swarmlet.coordinator.store.reserve import RESERVE
+from swarmlet.coordinator.store.reserve import lacks_room
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.model.address import parse_address
 
-#: Free bytes that a coordinator needs to lead, and to take part again after its disk was full.
-NEEDED_BYTES: Final = 2 * RESERVE
 #: Seconds between two checks. Checks are counted, so a machine that slept has not waited.
 _CHECK_S: Final = 0.5
 #: Seconds for which an elected coordinator waits for the others' reports, and for a handover that is due.
@@ -221,8 +218,7 @@ class Watchdog:
     def _check(self) -> None:
         reports = self._parts.peers.reports().values()
         self._compare_clocks()
-        with contextlib.suppress(OSError):
-            self._is_disk_full = shutil.disk_usage(self._parts.directory).free < NEEDED_BYTES
+        self._is_disk_full = lacks_room(self._parts.directory)
         is_served_well = any(report.decides and not report.misses_nodes for report in reports)
         self._rests = self._rest.lasts(self.clock.boot(), is_served_well=is_served_well)
         self._count_waiting()

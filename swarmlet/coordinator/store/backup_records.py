@@ -9,8 +9,10 @@ import msgspec
 
 from swarmlet.coordinator.store.work_commands import EnterReplica
 
-#: The beginning of ``program`` in the record of a backup; the name of the folder follows.
-INTO_FOLDER: Final = "volume backup --folder "
+#: ``program`` in the record of a backup.
+BACKUP: Final = "volume backup"
+#: Its beginning for a backup into a folder; the name of the folder follows.
+INTO_FOLDER: Final = f"{BACKUP} --folder "
 #: The beginning of ``program`` in the record of a damaged backup; the place and the time follow.
 DAMAGED: Final = "damaged backup --at "
 

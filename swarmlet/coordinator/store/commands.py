@@ -15,6 +15,7 @@ from typing import Final
 
 import msgspec
 
+from swarmlet.coordinator.store.backup_records import BACKUP
 from swarmlet.coordinator.store.command import Command
 from swarmlet.coordinator.store.update_commands import NodeUpdateCommand, StopNodeUpdate, UpdateCoordinator
 from swarmlet.coordinator.store.work_commands import (
@@ -516,7 +517,7 @@ AnyCommand = (
 )
 
 #: Commands that are recorded even on a full disk, from the reserve (N9): refusals, states of nodes and their
-#: certificates, and commands that free space. Each is small.
+#: certificates, commands that free space, and what receivers were told. Each is small.
 URGENT = (
     RevokeToken,
     RemoveNode,
@@ -537,4 +538,12 @@ URGENT = (
     RemovePrincipal,
     Grant,
     RevokeCredential,
+    RecordNotices,
 )
+
+
+def is_urgent(command: AnyCommand) -> bool:
+    """Return whether a command is recorded on a full disk; the record that a backup needs is, too."""
+    if isinstance(command, EnterReplica):
+        return not command.workload_id and command.program.startswith(BACKUP)
+    return isinstance(command, URGENT)

@@ -12,6 +12,7 @@ import contextlib
 import errno
 import logging
 import os
+import shutil
 from pathlib import Path
 from typing import Final
 
@@ -19,6 +20,8 @@ from swarmlet.clock import Clock
 
 #: Size of the largest write-ahead log, so that a checkpoint always has room.
 RESERVE: Final = 4 * 1024 * 1024
+#: A coordinator's disk counts as full with fewer free bytes.
+NEEDED_BYTES: Final = 2 * RESERVE
 _STEP: Final = 512 * 1024
 _RETRY_S: Final = 1.0
 _UNSUPPORTED: Final = frozenset({errno.EOPNOTSUPP, errno.ENOSYS, errno.EINVAL})
@@ -86,6 +89,14 @@ class Reserve:
         with contextlib.suppress(OSError):
             os.truncate(self._path, self.held)
         return True
+
+
+def lacks_room(directory: Path) -> bool:
+    """Return whether the disk of a coordinator's directory is full, even if its reserve is still whole."""
+    try:
+        return shutil.disk_usage(directory).free < NEEDED_BYTES
+    except OSError:
+        return False
 
 
 def _size_of(path: Path) -> int:

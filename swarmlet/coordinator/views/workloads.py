@@ -43,6 +43,10 @@ _NOT_KEPT = (
     "the reason for this placement is no longer known: the coordinator keeps scores only until it restarts,"
     " and only for the newest 1000 workloads"
 )
+_STOP_UNRECORDED = (
+    "the coordinator's disk is full: the node stops the workload, but that is recorded only once disk space"
+    " is freed"
+)
 _EVERYWHERE = (
     "the workload runs one replica on every node that fits (--global, mode: daemon), so no nodes were"
     " compared"
@@ -64,6 +68,8 @@ def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadS
         status = status.because("")._replace(state=WorkloadState.STARTING, exit_code=None)
     if status.state is WorkloadState.STARTING and not status.reason and cluster.whole.is_disk_full():
         return status.because(f"the coordinator's disk is full: {NO_ROOM}")
+    if status.state is WorkloadState.STOPPING and not status.reason and cluster.whole.is_disk_full():
+        return status.because(_STOP_UNRECORDED)
     if status.state is WorkloadState.STARTING and may_be_withheld(cluster, workload):
         withheld = why_withheld(Dependencies(cluster, workload.spec.app), workload)
         status = status.because(*withheld) if withheld else status

@@ -1,7 +1,7 @@
 """Sends volumes of this node, as they are at one moment, with as short a pause of their replicas as it can.
 
 The content goes ahead while the replicas run. Then they are paused, what has changed is written to the disk,
-they go on, and that rest is sent.
+they go on, and that rest is sent. On a full disk they stay paused until the rest is sent.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-import tempfile
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from functools import partial
@@ -182,7 +181,7 @@ class Exporter:
             self._refuse_others(volumes, users)
             return
         try:
-            with tempfile.TemporaryFile(dir=self._folder) as spool:
+            with contextlib.closing(export.sender.open_spool(self._folder)) as spool:
                 async with contextlib.AsyncExitStack() as paused:
                     for run in users:
                         paused.push_async_callback(run.resume)
@@ -190,7 +189,7 @@ class Exporter:
                     with export.sender.spooling(spool):
                         await export.send_trees()
                     self._refuse_others(volumes, users)
-                await export.do(partial(export.sender.send_spool, spool))
+                await export.do(spool.drain)
         except OSError as failure:
             raise unwritable(self._folder, failure) from failure
 

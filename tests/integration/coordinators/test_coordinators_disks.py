@@ -28,10 +28,18 @@ def test_a_full_or_damaged_disk_stops_only_its_own_coordinator(tmp_path: Path) -
         second = group.leader(leader)
         group.device("pi", token=group.token())
         group.wait_state("pi", "ready")
+
+        def list_problems() -> list[str]:
+            return [one["summary"] for one in group.view("problems")["items"]]
+
+        (name,) = (one["name"] for one in group.view("cluster", "members")["items"] if one["trouble"])
+        full = [f"the disk of the coordinator {name} is full"]
+        assert list_problems() == full
         for number in range(80):
             value = {"value": b64encode(os.urandom(48_000)).decode()}
             assert requested(group.places[second], "PUT", f"/v1/secrets/s{number}", value)[0] == "taken"
         assert "is inactive until its disk has free space" in group.members[leader].output
+        assert list_problems() == full
         filler.unlink()
         group.settle()
         assert len(group.heads()) == 1

@@ -74,9 +74,14 @@ def of_node(node: NodeRow) -> Iterator[Symptom]:
     kind = ProblemKind.NODES_AILING
     ailments = [name for name in node.ailments if is_ill([name])]
     for name in ailments:
-        yield Symptom(f"{name}:{uid}", kind, name, explain([name]), advice([name]), node=node)
+        yield Symptom(name_ailment(name, uid), kind, name, explain([name]), advice([name]), node=node)
     if not ailments and node.next_step and node.availability is Availability.ACTIVE:
         yield Symptom(f"node:{uid}", kind, node.reason, node.reason, node.next_step, node=node)
+
+
+def name_ailment(ailment: str, node_uid: str) -> str:
+    """Return the key of the symptom of a node's ailment."""
+    return f"{ailment}:{node_uid}"
 
 
 def of_agent(node: NodeRow, agent: Agent) -> Iterator[Symptom]:

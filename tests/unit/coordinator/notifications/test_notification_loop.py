@@ -12,7 +12,9 @@ from swarmlet.coordinator.control import notifications
 from swarmlet.coordinator.control.notification_loop import NotificationLoop
 from swarmlet.coordinator.notifications import messages
 from swarmlet.coordinator.notifications.delivery import Outcome
+from swarmlet.coordinator.views.problems.full_disks import describe_own_disk
 from swarmlet.model.causes import Cause, CauseKind
+from swarmlet.model.health import Health, Reading
 from swarmlet.model.membership import NodeState
 from swarmlet.model.notes import Note
 from swarmlet.model.problems import ProblemKind
@@ -281,3 +283,18 @@ async def test_a_message_that_is_refused_does_not_block_later_ones(opened) -> No
         home.failure, home.notes = "", [*home.notes, Note("b", "second", kind=ProblemKind.BACKUP_MISSED)]
         assert await home.titles(10) == ["second"]
         assert home.services.outbox.notes() == []
+
+
+async def test_a_full_disk_that_a_node_and_then_its_coordinator_notice_is_one_message(opened) -> None:
+    async with opened() as (home, client):
+        uid = await client.parts.join("server")
+        readings = {uid: (1500, Reading(health=Health.FAILING, disk_free=0))}
+        client.nodes.heartbeats = lambda _uids: readings
+        assert await home.titles(200) == ["server needs attention"]
+        home.notes = [describe_own_disk("/var/lib/stratoswarm", [uid])]
+        assert await home.titles(600) == []
+        home.restart()
+        assert await home.titles(600) == []
+        home.notes = []
+        readings.clear()
+        assert await home.titles(200) == ["Resolved: server needs attention"]
