@@ -391,6 +391,7 @@ def _users(commands: argparse._SubParsersAction[Parser]) -> None:
         group, "grant", "admin.users.add_grant", "change the role or the scope of a user or a robot account"
     )
     _admin(group, "rm", "admin.users.add_rm", "remove a user or a robot account, and revoke all its tokens")
+    _admin(group, "resume", "admin.users.add_resume", "let users back in after a restore of the cluster")
     _admin(group, "revoke", "admin.users.add_revoke", "revoke one token or invitation")
 
 

@@ -42,7 +42,9 @@ _INSTRUCTIONS: Final = """\
 #      stratoswarm up --detach
 #
 #    Nodes that survived reconnect. If one does not, stratoswarm problems -o wide says what to do.
-#    Apps that you updated after the last copy return to their earlier versions: deploy them again.
+#    If the cluster has a DNS name, point its record at this machine.
+#    Apps that you updated after the last copy are listed in stratoswarm problems: deploy them again.
+#    All users are suspended. Check them with stratoswarm users ls, then: stratoswarm users resume NAME
 #    To add new machines: stratoswarm cluster create-join-token --allow docker,root
 #
 # 3. If the node that shared the copied folders is lost too, share them here:

@@ -47,6 +47,7 @@ from swarmlet.coordinator.views.overview import (
     pin_notes,
     spread_notes,
 )
+from swarmlet.coordinator.views.problems.after_restore import describe_suspended
 from swarmlet.coordinator.views.problems.full_disks import describe_member_disk, describe_own_disk
 from swarmlet.coordinator.wiring import Wiring
 from swarmlet.errors import Code, SwarmletError, error
@@ -153,6 +154,7 @@ class Coordinator:
             Part(operate=pending_objects.run),
             Part(notes=wiring.publishing.notes),
             Part(notes=self._disk_notes),
+            Part(notes=lambda: describe_suspended(cluster.people.everybody())),
             Part(notes=tuple if wiring.group is None else wiring.group.notes),
             # In a test restore the real cluster's nodes are not down, and its repository must not be pruned.
             Part(operate=notification_start.run if is_real else None, notes=wiring.outbox.notes),

@@ -10,6 +10,7 @@ from swarmlet.coordinator.group.identity import read_own
 from swarmlet.coordinator.host import lock
 from swarmlet.coordinator.host.exit_reason import forget_end
 from swarmlet.coordinator.host.listeners import ListenOptions
+from swarmlet.coordinator.host.reach import follow_settings
 from swarmlet.coordinator.leader import Means, decide
 from swarmlet.coordinator.nodes.restore_fencing import RestoreFencing
 from swarmlet.coordinator.service import Ending
@@ -31,7 +32,7 @@ async def serve(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event) ->
         forget_end(config.directory)
         rank = RestoreFencing(config.directory, stop, clock.boot())
         rank.check()
-        config = (_off_the_network(config) if rank.is_trial else config)._replace(rank=rank)
+        config = (_off_the_network(config) if rank.is_trial else _with_names(config))._replace(rank=rank)
         while not stop.is_set():
             identity = read_own(config.directory)
             if identity is None and await _alone(config, clock, stop) is not Ending.RESTART_IN_GROUP:
@@ -43,6 +44,14 @@ async def serve(config: CoordinatorConfig, clock: Clock, stop: asyncio.Event) ->
             else:
                 await with_room(config, clock, stop, identity)
         rank.check()
+
+
+def _with_names(config: CoordinatorConfig) -> CoordinatorConfig:
+    """Record the settings that a backup needs; return them with the DNS names of a restored cluster."""
+    is_off = config.api_switch is not None and config.api_switch.is_set
+    api = str(config.api.address) if config.api else "" if is_off else None
+    advertise = follow_settings(config.directory, config.options.advertise, api)
+    return config._replace(options=config.options._replace(advertise=advertise))
 
 
 def _off_the_network(config: CoordinatorConfig) -> CoordinatorConfig:

@@ -80,6 +80,7 @@ class PrincipalRecord(msgspec.Struct, frozen=True):
     """A person or a robot; ``exec`` is the right to run commands inside replicas.
 
     ``scope`` is the label, as ``KEY=VALUE``, of the nodes that they may use; empty for the whole cluster.
+    A restore of the cluster leaves them ``suspended``: they may have lost their rights after its backup.
     """
 
     name: str
@@ -88,6 +89,7 @@ class PrincipalRecord(msgspec.Struct, frozen=True):
     exec: bool
     credentials: tuple[CredentialRecord, ...] = ()
     scope: str = ""
+    suspended: bool = False
 
 
 # ---- requests
@@ -187,6 +189,8 @@ class UserView(View, frozen=True, kw_only=True):
     exec: bool
     credentials: tuple[CredentialView, ...] = ()
     scope: str = ""
+    #: Whether a restore of the cluster keeps them out until an administrator resumes them.
+    suspended: bool = False
 
 
 class UserList(View, frozen=True, kw_only=True):

@@ -65,6 +65,13 @@ class Probation(msgspec.Struct, frozen=True, gc=False):
     deployed_ms: int
 
 
+class Restored(msgspec.Struct, frozen=True, gc=False):
+    """The number of a restore of the cluster, and the newest version that a workload had in its backup."""
+
+    restore: int
+    version: int
+
+
 class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The wanted replicas, and the state of their update.
 
@@ -105,6 +112,7 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         dropped: Why the workload has left its application.
         probation: Goes on if the newest version is rolled back.
         ipv4_version: The version that was deployed before 0.3.0, whose published ports stay closed to IPv6.
+        restored: Set if a restore of the cluster brought the workload back: nodes may have later versions.
     """
 
     revision: int = 0
@@ -139,6 +147,7 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     dropped: Dropped | None = None
     probation: Probation | None = None
     ipv4_version: int | None = None
+    restored: Restored | None = None
 
     @property
     def active(self) -> bool:

@@ -26,6 +26,7 @@ from swarmlet.workloads.lifecycle.machine import IllegalTransitionError, new_rep
 from swarmlet.workloads.lifecycle.order import Order
 from swarmlet.workloads.lifecycle.replica import Key, Now, Phase, Replica
 from swarmlet.workloads.lifecycle.replica_index import Held
+from swarmlet.workloads.newer_versions import BARRED, NewerVersions
 from swarmlet.workloads.persistence import unfinished_copies
 from swarmlet.workloads.persistence.committer import Committer
 from swarmlet.workloads.persistence.contents import Contents
@@ -74,6 +75,8 @@ class ReconcilerParts(NamedTuple):
     #: Returns whether the node holds its lease, and has had a snapshot since the lease last lapsed.
     is_confirmed: Callable[[], bool]
     is_closing: Callable[[], bool]
+    #: The last versions of workloads, as the journal has them.
+    versions: bytes = b""
 
 
 class Reconciler:
@@ -94,6 +97,7 @@ class Reconciler:
             self.drivers, parts.settings, parts.logs, feed=self._feed, spawn=parts.spawn, removed=self._freed
         )
         self.runner.dial, self.runner.coming = parts.network.dial, parts.contents.coming
+        self.versions = NewerVersions(parts.versions)
         self._store: Results | None = None
         self._patience: asyncio.Handle | None = None
         self._processes_left = self._containers_seen = self._has_swept = self._admit_due = False
@@ -117,7 +121,9 @@ class Reconciler:
 
     def apply(self, desired: Desired, fences: Mapping[str, int], *, journal_is_new: bool) -> dict[str, int]:
         """Begin the changes towards ``desired``; return the fences that follow ``fences``."""
-        for order in rc.reconcile(self._replicas, desired, fences):
+        self.versions.follow(desired)
+        orders = rc.reconcile(self._replicas, desired, fences)
+        for order in [*self.versions.amend(orders, self._replicas, desired)]:
             self._obey(order, journal_is_new=journal_is_new)
         self._admit()
         return rc.new_fences(fences, desired)
@@ -155,6 +161,7 @@ class Reconciler:
 
     async def drop_all(self, reason: str) -> None:
         """End and forget every replica."""
+        self.versions = NewerVersions(b"")
         grace_s = longest_stop_s(replica.assignment.spec for replica in self._replicas.values())
         for key in list(self._replicas):
             self._feed(key, ev.Dropped(reason))
@@ -329,7 +336,9 @@ class Reconciler:
                 logger.warning("ignored the replica %s from the coordinator: %s", key, reason)
 
     def _take(self, assignment: Assignment, *, journal_is_new: bool) -> None:
-        replica = new_replica(assignment, self._now(), journal_is_new=journal_is_new)
+        # A restored cluster may have observations of an assignment that this node has long forgotten.
+        is_restored = bool(assignment.lineage and assignment.lineage.restore)
+        replica = new_replica(assignment, self._now(), journal_is_new=journal_is_new or is_restored)
         self._replicas.put(replica)
         self._containers_seen |= assignment.spec.kind.needs_engine
         if assignment.stop:
@@ -363,6 +372,8 @@ class Reconciler:
             limits = self._settings.limits
             hold = order.why_waiting(held[key])
             gate = rc.gate(held[key], held, limits, confirmed=confirmed, removing=removing)
+            if self.versions.is_barred(held[key].assignment):
+                gate = BARRED
             self._feed(key, hold if hold and isinstance(gate, ev.Begin) else gate)
             held[key] = self._replicas.get(key, held[key])
 

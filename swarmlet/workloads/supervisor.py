@@ -365,6 +365,7 @@ class Supervisor:
                 now_ms=self._now_ms,
                 is_confirmed=lambda: self._lease and self._snapshot_since_lapse,
                 is_closing=lambda: self._closing,
+                versions=self._recorded.versions or b"",
             )
             self._loaded = Reconciler(parts, self._given_drivers)
             self._news.notify()
@@ -392,6 +393,7 @@ class Supervisor:
             replicas=tuple(self._replicas.values()),
             fences=self._fences,
             network=self.network.stored or UNSET,
+            versions=(self._loaded.versions.stored or UNSET) if self._loaded else self._recorded.versions,
         )
 
     def _saved(self, state: JournalState) -> None:

@@ -94,6 +94,13 @@ def add_rm(parser: Parser) -> None:
     parser.set_defaults(run=remove)
 
 
+def add_resume(parser: Parser) -> None:
+    """Add the options of ``users resume``."""
+    add_common(parser)
+    parser.add_argument("names", metavar="NAME", nargs="+", help="a user or a robot account")
+    parser.set_defaults(run=resume)
+
+
 def add_revoke(parser: Parser) -> None:
     """Add the options of ``users revoke``."""
     add_common(parser)
@@ -162,7 +169,7 @@ def _rows(user: UserView, now_ms: int) -> list[list[str]]:
     user_cells = [
         user.name,
         user.kind.value,
-        user.role.value,
+        user.role.value + " (suspended)" * user.suspended,
         "yes" if user.exec else "no",
         user.scope or "all",
     ]
@@ -284,6 +291,15 @@ def grant(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     render.out(
         f"{user.name} has the role {user.role.value}{where} and {inside} use exec, cp and port-forward"
     )
+    return Exit.DONE
+
+
+def resume(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Let users whom a restore has suspended use the cluster again."""
+    for name in args.names:
+        user = api.users.resume(name)
+        tokens = ", ".join(one.credential_id for one in user.credentials if not one.expired) or "none"
+        render.out(f"{user.name} can use the cluster again as {user.role.value}; tokens: {tokens}")
     return Exit.DONE
 
 

@@ -9,8 +9,8 @@ import shlex
 import signal
 import sys
 from collections.abc import Iterator
-from functools import partial
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from swarmlet.cli.admin import contexts
 from swarmlet.cli.numbers import instant
@@ -25,6 +25,9 @@ from swarmlet.client.context_files import LOCAL
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, SwarmletError, usage_error
 from swarmlet.signals import asking_to_end
+
+if TYPE_CHECKING:
+    from swarmlet.coordinator.backups.restore import Restored
 
 #: For so long nodes remember a removed node, and tell a coordinator that forgot the removal.
 GOSSIPED_MS = 7 * 86_400_000
@@ -67,6 +70,11 @@ def add_restore(parser: Parser) -> None:
     )
     purposes.add_argument(
         "--force", action="store_true", help="restore even if the old coordinator is still running"
+    )
+    parser.add_argument(
+        "--keep-access",
+        action="store_true",
+        help="keep join tokens and users valid; use this only if you have revoked nothing since the backup",
     )
     _add_passphrase(parser, "decrypts the keys in the backup")
     parser.set_defaults(run=restore)
@@ -145,8 +153,9 @@ def restore(args: argparse.Namespace, render: Renderer) -> Exit:
         purpose=Purpose(
             SystemClock(),
             args.trial,
-            check=None if args.force else partial(refuse_living, render),
+            check=None if args.force else refuse_living,
             expect=lambda node, cluster_id, volumes: Notes(volumes_root(node, cluster_id)).expect(volumes),
+            keep_access=args.keep_access,
         ),
     )
     manifest, start = restored.manifest, "up" if restored.has_node else "cluster start"
@@ -160,7 +169,7 @@ def restore(args: argparse.Namespace, render: Renderer) -> Exit:
             f"- {restored.missing} file(s) of images and workloads are not in the backup: push your images"
             " again (stratoswarm image push), and redeploy the workloads that uploaded files"
         )
-    for line in (_TRIAL,) if args.trial else _about(manifest.made_ms, now_ms):
+    for line in (_TRIAL,) if args.trial else (*_about(manifest.made_ms, now_ms), *_describe_access(restored)):
         render.say(line)
     if restored.is_node_copied:
         render.say(_NODE_MOVES)
@@ -184,7 +193,10 @@ def _about(made_ms: int, now_ms: int) -> Iterator[str]:
         "- workloads started since the backup will stop, and those stopped since then will run again:"
         " stratoswarm ps"
     )
-    yield "- apps that you updated since the backup return to their earlier versions: deploy them again"
+    yield (
+        "- apps that you updated since the backup are not rolled back on their nodes; deploy them again:"
+        " stratoswarm problems"
+    )
     if now_ms - made_ms > GOSSIPED_MS:
         forgotten = f"{instant(made_ms)} and {instant(now_ms - GOSSIPED_MS)}"
         yield f"- nodes that you removed between {forgotten} are members again: stratoswarm nodes rm NAME"
@@ -193,10 +205,30 @@ def _about(made_ms: int, now_ms: int) -> Iterator[str]:
             "- nodes that you removed since the backup stay removed,"
             " once a node that recorded the removal reconnects; to check: stratoswarm nodes ls"
         )
-    yield (
-        "- join tokens used or revoked since the backup may be valid again; to check:"
-        " stratoswarm cluster token ls"
-    )
+
+
+def _describe_access(restored: Restored) -> Iterator[str]:
+    """Yield lines that say how other machines reach a restored cluster, and who is kept out."""
+    manifest = restored.manifest
+    if manifest.names:
+        yield f"- the cluster keeps the name {', '.join(manifest.names)}: point its DNS record here"
+    if manifest.api and restored.has_api:
+        yield f"- the API opens at {manifest.api} again"
+    elif manifest.api:
+        yield (
+            f"- the API stays off, because this machine does not have its address {manifest.api};"
+            " to turn it on: stratoswarm cluster api on ADDRESS"
+        )
+    if restored.revoked:
+        yield (
+            f"- {restored.revoked} join token(s) were revoked; to add nodes:"
+            " stratoswarm cluster create-join-token"
+        )
+    if restored.suspended:
+        yield (
+            "- all users are suspended, in case you removed one since the backup; check them with"
+            f"  stratoswarm users ls,  then:  stratoswarm users resume {' '.join(restored.suspended)}"
+        )
 
 
 def _directory(args: argparse.Namespace) -> Path:

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import Iterable
 
 from swarmlet._native import ClientTls
-from swarmlet.cli.render import Renderer
 from swarmlet.clock import SystemClock
 from swarmlet.coordinator.backups.archive_format import Manifest
 from swarmlet.discovery.cluster_probe import Prover
@@ -16,20 +14,11 @@ from swarmlet.errors import Code, error
 from swarmlet.link.engine import Connection, Link
 
 
-def refuse_living(render: Renderer, manifest: Manifest, pin: bytes) -> None:
-    """Raise ``SWL-625`` at a terminal if the cluster with the root key ``pin`` answers at its addresses.
-
-    A script only gets a warning, because it may restore first, and stop the old coordinator then.
-    """
+def refuse_living(manifest: Manifest, pin: bytes) -> None:
+    """Raise ``SWL-625`` if the cluster with the root key ``pin`` answers at its addresses."""
     address = asyncio.run(_answering_address(manifest.endpoints or (), pin, manifest.cluster_id))
-    if address is None:
-        return
-    refusal = error(Code.RESTORE_BESIDE_LIVING, address=address)
-    if sys.stderr.isatty():
-        raise refusal
-    render.warn(
-        f"{refusal.what}: stop the running cluster before you start the restored one, or restore with --trial"
-    )
+    if address is not None:
+        raise error(Code.RESTORE_BESIDE_LIVING, address=address)
 
 
 async def _answering_address(addresses: Iterable[str], pin: bytes, cluster_id: str) -> str | None:

@@ -38,6 +38,10 @@ class UsersRoutes(Routes):
         """Change what a user may do."""
         return self._transport.change(UserView, "POST", f"/v1/users/{part(name)}/grant", request)
 
+    def resume(self, name: str) -> UserView:
+        """Let a user whom a restore of the cluster has suspended use it again."""
+        return self._transport.change(UserView, "POST", f"/v1/users/{part(name)}/resume")
+
     def add_credential(self, name: str, request: CredentialRequest) -> CredentialView:
         """Record the hash of a token or an invitation."""
         return self._transport.change(CredentialView, "POST", f"/v1/users/{part(name)}/credentials", request)

@@ -512,6 +512,8 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
           "Remove a user", UserList, Nothing),
     Route("POST", "/v1/users/{name}/grant", _ADMIN, Operation(people.grant),
           "Set the permissions of a user", UserView, GrantRequest),
+    Route("POST", "/v1/users/{name}/resume", _ADMIN, Operation(people.resume),
+          "Resume a user who was suspended by a cluster restore", UserView, Nothing),
     Route("POST", "/v1/users/{name}/credentials", _ADMIN, Operation(people.add_credential),
           "Add an access token or an invitation", CredentialView, CredentialRequest),
     Route("DELETE", "/v1/credentials/{id}", _ADMIN, Operation(people.revoke),

@@ -61,7 +61,8 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
     """The description of a backup; ``made_ms`` is in Unix milliseconds by the clock of its machine.
 
     ``restore`` is the latest restore that the cluster has been through, and ``endpoints`` are the
-    addresses at which its coordinators ran during the backup; earlier versions ignore both.
+    addresses at which its coordinators ran during the backup. ``names`` are its advertised DNS names, and
+    ``api`` is the address at which its API was open. Earlier versions ignore all four.
     """
 
     format: int = PLAIN
@@ -71,6 +72,8 @@ class Manifest(msgspec.Struct, frozen=True, kw_only=True):
     version: str
     restore: Restore | msgspec.UnsetType = msgspec.UNSET
     endpoints: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    names: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    api: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class _Form(msgspec.Struct):

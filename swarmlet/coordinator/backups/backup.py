@@ -27,6 +27,7 @@ from swarmlet.coordinator.backups import archive_format
 from swarmlet.coordinator.backups.archive_format import Manifest
 from swarmlet.coordinator.backups.key_encryption import seal
 from swarmlet.coordinator.host.disk import sync
+from swarmlet.coordinator.host.reach import describe_reach
 from swarmlet.coordinator.sealing.authority_format import Sealed
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.store.backup_copy import cluster_in, copy_database, needed_content
@@ -110,6 +111,7 @@ def _compose(options: BackupOptions, directory: Path, out: BinaryIO) -> Manifest
         raise error(Code.CLUSTER_MISSING, path=str(options.directory))
     _check_keys(keys, cluster, options.directory)
     content = _content(options.directory, copy) if options.content else {}
+    reach = describe_reach(options.directory)
     manifest = Manifest(
         format=archive_format.FORMAT if content else archive_format.PLAIN,
         cluster_id=cluster.cluster_id,
@@ -118,6 +120,8 @@ def _compose(options: BackupOptions, directory: Path, out: BinaryIO) -> Manifest
         version=__version__,
         restore=read_restores(options.directory).own or msgspec.UNSET,
         endpoints=options.endpoints or msgspec.UNSET,
+        names=reach.names or msgspec.UNSET,
+        api=reach.api or msgspec.UNSET,
     )
     text = msgspec.json.encode(manifest)
     with copy.open("rb") as database:

@@ -7,6 +7,7 @@ the remains of a killed one.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import errno
 import os
@@ -27,11 +28,15 @@ from swarmlet.coordinator.backups.archive_format import Manifest, UnusableError
 from swarmlet.coordinator.backups.key_encryption import unseal
 from swarmlet.coordinator.backups.wrapping import unwrapped
 from swarmlet.coordinator.group.identity import be_alone, machine_name
-from swarmlet.coordinator.host import lock
+from swarmlet.coordinator.host import api_address, lock, reach
 from swarmlet.coordinator.host.disk import sync
 from swarmlet.coordinator.host.exit_reason import forget_end
 from swarmlet.coordinator.sealing.authority_format import SealError
+from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.backup_copy import cluster_in, needed_content, volumes_on
+from swarmlet.coordinator.store.command import ACTOR
+from swarmlet.coordinator.store.commands import MarkRestored
+from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import coordinator_paths
 from swarmlet.model.digest import sha256, sha256_hex
@@ -57,12 +62,18 @@ class Restored(NamedTuple):
         has_node: Whether the machine's own node is there.
         is_node_copied: Whether that node came out of the backup.
         missing: Number of missing files of images and workloads.
+        has_api: False if the API was open at an address that this machine does not have.
+        revoked: Number of join tokens that the restore has revoked.
+        suspended: The names of the users that it has suspended.
     """
 
     manifest: Manifest
     has_node: bool
     is_node_copied: bool
     missing: int
+    has_api: bool = True
+    revoked: int = 0
+    suspended: tuple[str, ...] = ()
 
 
 class Purpose(NamedTuple):
@@ -73,12 +84,14 @@ class Purpose(NamedTuple):
         is_trial: Whether the copy only tries the backup; it gets neither a rank nor the node of the backup.
         check: Called with the verified manifest and the cluster's pin, except for a trial; raises to refuse.
         expect: Called with the directory of the backup's node, the cluster's id and the node's volumes.
+        keep_access: Whether join tokens and users stay valid, because nothing was revoked since the backup.
     """
 
     clock: Clock
     is_trial: bool = False
     check: Callable[[Manifest, bytes], None] | None = None
     expect: Callable[[Path, str, Sequence[Kept]], None] | None = None
+    keep_access: bool = False
 
 
 class _TakenError(Exception):
@@ -121,6 +134,9 @@ def restore_backup(
                 )
                 _rank(unpacked, archive.manifest, purpose)
                 is_node_copied = _brings_node(unpacked, directory)
+                restored = Restored(archive.manifest, is_node_copied, is_node_copied, missing)
+                if purpose is not None and not purpose.is_trial:
+                    restored = _take_over(unpacked, restored, purpose)
                 be_alone(directory)
                 forget_end(directory)
                 (directory / restores.FILE).unlink(missing_ok=True)
@@ -128,9 +144,7 @@ def restore_backup(
                 _put_in_place(directory, unpacked)
             finally:
                 shutil.rmtree(unpacked, ignore_errors=True)
-        return Restored(
-            archive.manifest, (directory / coordinator_paths.NODE).exists(), is_node_copied, missing
-        )
+        return restored._replace(has_node=(directory / coordinator_paths.NODE).exists())
 
 
 # ---- the archive
@@ -261,6 +275,27 @@ def _rank(unpacked: Path, manifest: Manifest, purpose: Purpose | None) -> None:
         purpose.expect(unpacked / coordinator_paths.NODE, manifest.cluster_id, volumes)
 
 
+def _take_over(unpacked: Path, restored: Restored, purpose: Purpose) -> Restored:
+    """Let the unpacked cluster replace its coordinators: reached as before, and with no revocation undone."""
+    manifest = restored.manifest
+    has_api = reach.restore_reach(unpacked, reach.Reach(manifest.names or (), manifest.api or ""))
+    revoked, suspended = asyncio.run(_mark_restored(unpacked, purpose))
+    return restored._replace(has_api=has_api, revoked=revoked, suspended=suspended)
+
+
+async def _mark_restored(unpacked: Path, purpose: Purpose) -> tuple[int, tuple[str, ...]]:
+    """Record the restore in the database; return the number of revoked join tokens, and suspended users."""
+    own, keys = restores.read_restores(unpacked).own, Keys.open(unpacked).data
+    async with await Store.open(unpacked / archive_format.DATABASE, purpose.clock, keys) as store:
+        # The time stays that of the backup: the first start judges this machine's clock by the last record.
+        at_ms, number = await store.read(queries.recorded_ms), own.number if own else 0
+        result = await store.apply(
+            MarkRestored(at_ms=at_ms, actor=ACTOR, number=number, keep_access=purpose.keep_access)
+        )
+        people = await store.read(queries.people)
+    return len(result.tokens), tuple(person.name for person in people if person.suspended)
+
+
 def _brings_node(unpacked: Path, directory: Path) -> bool:
     """Return whether the backup has a node; refuse it if the directory has a node of its own."""
     has_node = (unpacked / coordinator_paths.NODE).exists()
@@ -361,7 +396,7 @@ def _put_in_place(directory: Path, unpacked: Path) -> None:
             os.chown(path, owner.st_uid, owner.st_gid)
         sync(path)
     checked = unpacked.rename(directory / _CHECKED)
-    for name in (restores.FILE, *_MOVE_ORDER):
+    for name in (restores.FILE, reach.FILE, api_address.FILE, *_MOVE_ORDER):
         if name == archive_format.DATABASE:
             sync(directory)
         with contextlib.suppress(FileNotFoundError):

@@ -12,6 +12,7 @@ from swarmlet.coordinator.store.commands import (
     AddPrincipal,
     Grant,
     RemovePrincipal,
+    ResumePrincipal,
     RevokeCredential,
 )
 from swarmlet.errors import Code, error, invalid_request
@@ -104,9 +105,20 @@ async def remove(context: Context, name: str) -> UserList:
     return await users(context)
 
 
+async def resume(context: Context, name: str) -> UserView:
+    """Let a user whom a restore has suspended use the cluster again, with the tokens that are listed."""
+    name = _named(context, name).name
+    await context.writer.apply(
+        ResumePrincipal(at_ms=context.now_ms(), actor=context.actor, key=context.key, name=name)
+    )
+    return show(context, _named(context, name))
+
+
 async def add_credential(context: Context, name: str, request: CredentialRequest) -> CredentialView:
     """Add a token, or an invitation to get one."""
     name, now_ms = _named(context, name).name, context.now_ms()
+    if _named(context, name).suspended:
+        raise error(Code.USER_SUSPENDED, name=name)
     reach, (dashboard, is_private) = context.services.reach(), _dashboard(context)
     invites = request.proof is Proof.INVITATION
     if invites and reach is None and not dashboard:
@@ -218,6 +230,7 @@ def show(context: Context, principal: PrincipalRecord) -> UserView:
         exec=principal.exec,
         credentials=credentials,
         scope=principal.scope,
+        suspended=principal.suspended,
     )
 
 

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable
+import contextlib
+from collections.abc import Callable, Collection, Iterable
 
 import msgspec
 from msgspec.structs import replace
@@ -22,17 +23,20 @@ from swarmlet.coordinator.transfers.application_lookup import backup_name_of
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import VolumesTarget
+from swarmlet.model.causes import names_error
 from swarmlet.model.membership import PAST, NodeState, start_or_remove
 from swarmlet.model.names import few
 from swarmlet.model.offsite import is_offsite
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volume_list import VolumeList, VolumeView
-from swarmlet.model.volumes import Kept, Key, NodeVolumes, key_of
+from swarmlet.model.volumes import LOST, Kept, Key, NodeVolumes, key_of
 from swarmlet.model.workload import WorkloadSpec
 
 #: Seconds for a node to measure its volumes, or to remove one.
 _ANSWER_S = 60.0
+#: Seconds in which the scheduler reacts to a lost volume, or to its removal.
+_PLANNED_S = 10.0
 
 
 async def listing(context: Context) -> VolumeList:
@@ -82,6 +86,8 @@ async def remove(context: Context, ref: str, key: Key) -> VolumeList:
     volume = cluster.homes.copies(key).get(node.node_uid, Kept(*key))
     if not volume.lost:
         await lookup.member(context, ref)
+    else:  # the replica that has just noticed the loss is about to be withdrawn
+        await _await_change(context, lambda: _view(cluster, node, volume).used_by is None)
     view = _view(cluster, node, volume)
     if view.used_by is not None:
         raise error(Code.VOLUME_IN_USE, name=name, workload=workload, replica=str(replica))
@@ -108,7 +114,27 @@ async def remove(context: Context, ref: str, key: Key) -> VolumeList:
     forget = tuple(dict.fromkeys((node.node_uid, *outdated_with(cluster, node, volume))))
     now_ms = context.services.clock.wall_ms()
     await context.writer.apply(replace(record, at_ms=now_ms, volume=name, forget=forget))
+    if volume.lost:
+        await _await_replanning(context, workload)
     return VolumeList(items=(view,))
+
+
+async def _await_replanning(context: Context, name: str) -> None:
+    """Wait until a workload no longer waits for a volume that was given up; a command would report that."""
+    cluster = context.services.cluster
+
+    def is_current() -> bool:
+        rows = (cluster.workloads[key] for key in cluster.names.named(name))
+        return name in cluster.homes.lost() or not any(names_error(row.pending_reason, LOST) for row in rows)
+
+    await _await_change(context, is_current)
+
+
+async def _await_change(context: Context, condition: Callable[[], bool]) -> None:
+    """Wait until the scheduler has made a condition true, or has had its time for that."""
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(_PLANNED_S):
+            await context.services.until(condition)
 
 
 def _refuse_older_copy(cluster: ClusterState, node: NodeRecord, volume: Kept) -> None:

@@ -8,13 +8,13 @@ from typing import Final
 from swarmlet.coordinator.host import disk
 from swarmlet.model.address import Address, is_ip, parse_address
 
-_FILE: Final = "api-address"
+FILE: Final = "api-address"
 
 
 def remembered(directory: Path) -> Address | None:
     """Return the address; ``None`` without the file, or with one that has none."""
     try:
-        address = parse_address((directory / _FILE).read_text(encoding="ascii").strip())
+        address = parse_address((directory / FILE).read_text(encoding="ascii").strip())
     except (OSError, ValueError):
         return None
     return address if is_ip(address.host) else None
@@ -27,6 +27,6 @@ def remember(directory: Path, address: Address | None) -> None:
         OSError: The file cannot be written.
     """
     if address is None:
-        (directory / _FILE).unlink(missing_ok=True)
+        (directory / FILE).unlink(missing_ok=True)
     elif address != remembered(directory):
-        disk.replace(directory / _FILE, f"{address}\n".encode())
+        disk.replace(directory / FILE, f"{address}\n".encode())

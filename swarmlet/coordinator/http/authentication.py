@@ -90,6 +90,7 @@ class Authenticator:
         name = self.proxies.signed_in(visitor.seen, request.headers.getall(self.proxies.header, ()))
         if not name:
             return None
+        self._refuse_suspended(name)
         access = self._person_access(name)
         if access is None:
             return unknown(name)
@@ -101,9 +102,11 @@ class Authenticator:
 
         Raises:
             SwarmletError: ``SWL-705``: no person or robot has this token. ``SWL-713``: too many were wrong.
+                ``SWL-650``: the holder is suspended.
         """
         visitor, digest, now_ms = opener(request), read_token(token), self._clock.wall_ms()
         credential = self._people.credential(Proof.TOKEN, digest or b"", now_ms)
+        self._refuse_suspended(credential.name if credential else "")
         access = self._holder_access(digest)
         if credential is None or access is None or not isinstance(visitor, Visitor):
             self._count_failure(request)
@@ -115,18 +118,23 @@ class Authenticator:
         self._open_requests[id(request)] = _Visit(access, lambda: self._holder_access(digest), visitor, timer)
         return access
 
+    def _refuse_suspended(self, name: str) -> None:
+        """Raise ``SWL-650`` for a user whom a restore of the cluster has suspended."""
+        if (principal := self._people.find(name)) is not None and principal.suspended:
+            raise error(Code.USER_SUSPENDED, name=name)
+
     def _holder_access(self, digest: bytes | None) -> Access | None:
         """Return the current access of a token's holder."""
         credential = self._people.credential(Proof.TOKEN, digest or b"", self._clock.wall_ms())
         principal = None if credential is None else self._people.find(credential.name)
-        return None if principal is None else access_of(principal)
+        return None if principal is None or principal.suspended else access_of(principal)
 
     def _person_access(self, name: str) -> Access | None:
         """Return the current access of a person; robots cannot sign in."""
         principal = self._people.find(name)
-        return (
-            access_of(principal) if principal is not None and principal.kind is PrincipalKind.PERSON else None
-        )
+        if principal is None or principal.suspended:
+            return None
+        return access_of(principal) if principal.kind is PrincipalKind.PERSON else None
 
     def follow(self, command: AnyCommand, result: Result) -> None:
         """Disconnect the senders who lose access by a command."""

@@ -21,7 +21,7 @@ from itertools import islice
 from types import MappingProxyType
 from typing import NamedTuple, TypeVar
 
-from msgspec import UNSET
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from swarmlet.coordinator.feasibility.facts import may_queue, tasks_at_once
@@ -30,12 +30,13 @@ from swarmlet.coordinator.host.time_zones import scheduled
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.kept_containers import hands_over, keeps_container
+from swarmlet.coordinator.store.apply.recovery import has_lineage
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
 from swarmlet.model.agent_facts import UNISOLATED
 from swarmlet.model.assignment_size import PART_BYTES, fits, size_of
-from swarmlet.model.records import AssignmentRecord
+from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.states import TERMINAL, AssignmentState
-from swarmlet.model.workload import Assignment, host_paths, published_targets, with_digests
+from swarmlet.model.workload import Assignment, Lineage, host_paths, published_targets, with_digests
 
 #: Most messages of a change; a larger one is sent as a snapshot, as a node writes its journal after each.
 MOST_CHANGES = 32
@@ -132,6 +133,7 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
         file_capabilities=(stored.container and stored.container.file_capabilities) or UNSET,
         keeps_container=keeps_container(stored) or UNSET,
         hands_over=(record.stop and is_permitted and hands_over(cluster, record)) or UNSET,
+        lineage=_trace_lineage(cluster.workloads[record.workload_id], record.version),
     )
 
 
@@ -140,6 +142,15 @@ def _list_siblings(cluster: ClusterState, node_uid: str, app: str) -> tuple[str,
     if not app or UNISOLATED not in cluster.agent_of(node_uid).facts:
         return ()
     return tuple(sorted(row.spec.name for row in Dependencies(cluster, app).members))
+
+
+def _trace_lineage(row: WorkloadRecord, version: int) -> Lineage | UnsetType:
+    """Return the place of a version in its workload's history; a task without lasting data has none."""
+    if not has_lineage(row.spec):
+        return UNSET
+    if (restored := row.rollout.restored) is None or row.stopping:
+        return Lineage(row.created_ms, version)
+    return Lineage(row.created_ms, version, restored.restore, restored.version)
 
 
 def _with_order(

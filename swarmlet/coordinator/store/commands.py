@@ -211,6 +211,17 @@ class RecallRemovals(Command, frozen=True, kw_only=True, tag="recall-removals"):
     gone: tuple[str, ...]
 
 
+class MarkRestored(Command, frozen=True, kw_only=True, tag="mark-restored"):
+    """Record that this database was restored from a backup by the restore with this ``number``.
+
+    The backup lacks later revocations. So unless ``keep_access``, this revokes all join tokens and
+    invitations, and suspends all users.
+    """
+
+    number: int
+    keep_access: bool = False
+
+
 class RemoveNode(Command, frozen=True, kw_only=True, tag="remove-node"):
     """Revoke a node's certificates and end its assignments; ``left`` if the node requested it.
 
@@ -350,6 +361,12 @@ class Grant(Command, frozen=True, kw_only=True, tag="grant"):
     scope: str = ""
 
 
+class ResumePrincipal(Command, frozen=True, kw_only=True, tag="resume-principal"):
+    """Let a person or a robot that a restore has suspended use the cluster again."""
+
+    name: str
+
+
 class AddCredential(Command, frozen=True, kw_only=True, tag="add-credential"):
     """Add a token or an invitation; for the fields see ``model/people.py: CredentialRecord``.
 
@@ -470,6 +487,7 @@ AnyCommand = (
     | RecoverNode
     | ReadmitNode
     | RecallRemovals
+    | MarkRestored
     | RemoveNode
     | ExpireNodes
     | ForgetNodes
@@ -500,6 +518,7 @@ AnyCommand = (
     | AddPrincipal
     | RemovePrincipal
     | Grant
+    | ResumePrincipal
     | AddCredential
     | RevokeCredential
     | PutCoordinator

@@ -417,12 +417,18 @@ def people(db: sqlite3.Connection) -> tuple[PrincipalRecord, ...]:
         " ORDER BY created_ms, credential_id"
     ):
         credentials.setdefault(name, []).append(CredentialRecord(credential_id, name, Proof(proof), *rest))
-    cursor = db.execute("SELECT name, kind, role, exec, scope FROM principal ORDER BY name")
+    cursor = db.execute("SELECT name, kind, role, exec, scope, suspended FROM principal ORDER BY name")
     return tuple(
         PrincipalRecord(
-            name, PrincipalKind(kind), Granted(role), bool(may_exec), tuple(credentials.get(name, ())), scope
+            name,
+            PrincipalKind(kind),
+            Granted(role),
+            bool(may_exec),
+            tuple(credentials.get(name, ())),
+            scope,
+            bool(suspended),
         )
-        for name, kind, role, may_exec, scope in cursor
+        for name, kind, role, may_exec, scope, suspended in cursor
     )
 
 

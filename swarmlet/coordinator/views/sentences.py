@@ -41,6 +41,8 @@ _WORDS: Final = {
     "read-secrets": "read the Secrets {name}",
     "plan-assignments": "moved a replica to a node that suits it better",
     "remove-principal": "removed the user {name} and all their tokens",
+    "resume-principal": "resumed the user {name}",
+    "mark-restored": "restored the cluster from a backup",
     "revoke-credential": "revoked a token of {name}",
     "put-coordinator": "added the coordinator {name}",
     "drop-coordinator": "removed a coordinator",

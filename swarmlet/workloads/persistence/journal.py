@@ -41,6 +41,7 @@ class JournalState(msgspec.Struct, frozen=True, dict=True):
         replicas: Every accepted assignment that was not removed, ended ones included.
         fences: The newest accepted epoch of each replica of a workload.
         network: The names and ports of the node (``network/table.py``), if it has any.
+        versions: The last version of each workload (``newer_versions.py``).
     """
 
     version: int = VERSION
@@ -48,6 +49,7 @@ class JournalState(msgspec.Struct, frozen=True, dict=True):
     replicas: tuple[Replica, ...] = ()
     fences: dict[str, int] = msgspec.field(default_factory=dict)
     network: bytes | msgspec.UnsetType = msgspec.UNSET
+    versions: bytes | msgspec.UnsetType = msgspec.UNSET
 
     @cached_property
     def keys(self) -> frozenset[Key]:

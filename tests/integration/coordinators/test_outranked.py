@@ -29,7 +29,7 @@ SINGLETON = ("--restart", "always", "--on-partition", "stop")
 
 def copy(world: World, target: Path) -> None:
     """Back the cluster up, and restore it into ``target``."""
-    world.stratoswarm_ok(*back_up(world), "--data-dir", str(target), admin=False)
+    world.stratoswarm_ok(*back_up(world), "--force", "--data-dir", str(target), admin=False)
 
 
 def back_up(world: World) -> list[str]:
@@ -152,7 +152,7 @@ def test_a_restore_beside_the_living_cluster_is_refused_and_a_trial_stays_out_of
         assert f"SWL-625: the cluster in this backup is still running at 127.0.0.1:{world.port}" in said
         assert "down --data-dir" not in said
         script = world.stratoswarm(*restore, str(tmp_path / "script"), admin=False)
-        assert (script.returncode, "restore with --trial" in script.stderr) == (0, True)
+        assert (script.returncode, (tmp_path / "script").exists()) == (Exit.REFUSED, False)
         forced = world.stratoswarm(*restore, str(tmp_path / "forced"), "--force", admin=False)
         assert (forced.returncode, "warning" in forced.stderr) == (0, False)
 

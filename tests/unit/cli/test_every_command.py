@@ -154,6 +154,7 @@ ASKED: dict[str, Sequence[Sequence[str]]] = {
     "users token": [["ci", "--role", "admin"]],
     "users invite": [["ana", "--role", "viewer"]],
     "users ls": [[]],
+    "users resume": [["ci"], [SAID]],
     "users grant": [["ci", "viewer"], [SAID, "viewer"]],
     "users rm": [["ana"]],
     "users revoke": [[SAID]],

@@ -12,6 +12,7 @@ from swarmlet.coordinator.store.commands import (
     FoundApiAuthority,
     Grant,
     RemovePrincipal,
+    ResumePrincipal,
     RevokeCredential,
 )
 from swarmlet.coordinator.store.effects import Effects
@@ -59,6 +60,16 @@ def grant(db: sqlite3.Connection, command: Grant, effects: Effects) -> None:
     if not changed.rowcount:
         raise error(Code.USER_NOT_FOUND, name=command.name)
     effects.person()
+
+
+def resume_principal(db: sqlite3.Connection, command: ResumePrincipal, effects: Effects) -> None:
+    """End the suspension of a person or robot."""
+    if not db.execute("SELECT 1 FROM principal WHERE name = ?", (command.name,)).fetchone():
+        raise error(Code.USER_NOT_FOUND, name=command.name)
+    if db.execute(
+        "UPDATE principal SET suspended = 0 WHERE name = ? AND suspended", (command.name,)
+    ).rowcount:
+        effects.person()
 
 
 def add_credential(db: sqlite3.Connection, command: AddCredential, effects: Effects) -> None:

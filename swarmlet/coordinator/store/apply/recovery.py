@@ -9,22 +9,60 @@ from __future__ import annotations
 import sqlite3
 from typing import Final
 
+from msgspec.structs import replace
+
 from swarmlet.coordinator.store import queries, rows, time_limits
 from swarmlet.coordinator.store.apply import node_names
 from swarmlet.coordinator.store.apply.admission import insert_node
 from swarmlet.coordinator.store.apply.removal import remove
-from swarmlet.coordinator.store.commands import AdmitNode, ReadmitNode, RecallRemovals, RecoverNode
+from swarmlet.coordinator.store.commands import (
+    AdmitNode,
+    MarkRestored,
+    ReadmitNode,
+    RecallRemovals,
+    RecoverNode,
+)
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.errors import Code, error
 from swarmlet.model.classification import IOT
 from swarmlet.model.ephemeral import is_ephemeral_uid
 from swarmlet.model.membership import PAST, RETURNED, NodeState
+from swarmlet.model.people import Proof
 from swarmlet.model.profile import Capabilities, Classification, Hardware, Profile
+from swarmlet.model.rollout import Restored
+from swarmlet.model.spec import Mode
+from swarmlet.model.workload import WorkloadSpec
 
 #: Profile of a node that is known only by its certificate, until its first hello.
 _NOTHING_KNOWN: Final = Profile(
     "", Hardware(), Capabilities(), Classification(IOT, (), "it came back by its certificate alone")
 )
+
+
+def mark_restored(db: sqlite3.Connection, command: MarkRestored, effects: Effects) -> None:
+    """Mark the versions that a backup has, and withdraw the access that may have been revoked after it."""
+    for row in queries.workloads(db):
+        if has_lineage(row.spec) and not row.stopping:
+            rollout = replace(row.rollout, restored=Restored(command.number, row.rollout.newest))
+            db.execute(
+                "UPDATE workload SET rollout = ? WHERE workload_id = ?", (rows.text(rollout), row.workload_id)
+            )
+            effects.workload(row.workload_id)
+    effects.touch()
+    if command.keep_access:
+        return
+    for token in queries.tokens(db):
+        if token.revoked_ms is None and token.jti != RETURNED and token.expires_ms > command.at_ms:
+            db.execute("UPDATE token SET revoked_ms = ? WHERE jti = ?", (command.at_ms, token.jti))
+            effects.token(token.jti)
+    db.execute("DELETE FROM credential WHERE proof = ?", (Proof.INVITATION,))
+    db.execute("UPDATE principal SET suspended = 1")
+    effects.person()
+
+
+def has_lineage(spec: WorkloadSpec) -> bool:
+    """Return whether nodes keep track of a workload's versions: all but tasks without an app or data."""
+    return spec.mode is not Mode.BATCH or bool(spec.app or spec.volumes or spec.folders)
 
 
 def recover_node(db: sqlite3.Connection, command: RecoverNode, effects: Effects) -> None:

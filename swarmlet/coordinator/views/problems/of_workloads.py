@@ -18,6 +18,7 @@ from swarmlet.coordinator.views.conditions import (
     is_unhealthy,
     why_looping,
 )
+from swarmlet.coordinator.views.problems.after_restore import find_barred_version
 from swarmlet.coordinator.views.problems.symptoms import AWAY, Stranded, Symptom
 from swarmlet.coordinator.views.schedules import last_failure, missed_run
 from swarmlet.model.causes import CRASHES, NO_CAUSE, Cause, CauseKind, cause_of
@@ -114,6 +115,13 @@ def of_workload(
     away = {one.node_uid for one in current if one.state not in ENDED_ITSELF and _is_away(cluster, one)}
     if away:
         yield Stranded(workload, frozenset(away))
+    if row.rollout.restored and (
+        barred := find_barred_version(
+            workload, row.spec.app, ((one, cluster.called(one.node_uid)) for one in current)
+        )
+    ):
+        yield barred
+        return
     if row.spec.mode is Mode.CRON:
         yield from _of_schedule(cluster, row, workload, now_ms, is_stranded=bool(away))
     present = [record for record in current if record.node_uid not in away and record.version != failed]

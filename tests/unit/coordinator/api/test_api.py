@@ -343,6 +343,7 @@ NEEDED = {
     ("POST", "/v1/users"): Role.ADMIN,
     ("DELETE", "/v1/users/{name}"): Role.ADMIN,
     ("POST", "/v1/users/{name}/grant"): Role.ADMIN,
+    ("POST", "/v1/users/{name}/resume"): Role.ADMIN,
     ("POST", "/v1/users/{name}/credentials"): Role.ADMIN,
     ("DELETE", "/v1/credentials/{id}"): Role.ADMIN,
 }

@@ -261,7 +261,7 @@ def test_a_restore_that_was_killed_at_any_move_is_no_cluster_and_the_next_one_wo
         restore(backup, place)
         assert Keys.open(place).authority.cluster_id
         assert not list(place.glob("restore.*"))
-    assert moves == 9
+    assert moves == 11
 
 
 def test_pushed_images_come_back_unless_they_were_left_out_or_damaged(tmp_path: Path) -> None:
