@@ -98,7 +98,7 @@ build__sqlite3() {
 # TLS 1.2 and 1.3 as a client or server of today needs them. Without assembler: half a megabyte less, and one recipe for all
 # processors. _ssl.so is also _hashlib, so that there is one OpenSSL.
 build__ssl() {
-  unpacked openssl '^(conf-|Avoid-|Fix-heap|Fix-Remote|Handle-|ssl-record|CMP-|Fix-unbounded|Check-the-tag)'
+  unpacked openssl '^conf-'
   local target=linux-generic32 without
   case $host in x86_64-* | aarch64-*) target=linux-generic64 ;; esac
   without='shared asm apps docs tests module engine dso legacy deprecated comp cmp cms ct ts srp srtp dtls quic ssl3 tls1 tls1_1

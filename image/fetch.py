@@ -42,9 +42,14 @@ def parse(text: str) -> Lock:
 
 
 def places(path: str, snapshot: str, archives: Iterable[str]) -> tuple[str, ...]:
-    """Return the addresses of a file of the pool, in the order in which they are to be asked."""
+    """Return the addresses of a file of the pool, in the order in which they are to be asked.
+
+    A security update is in an archive of its own, below ``pool/updates``, until the next point release.
+    """
     quoted = urllib.parse.quote(path)
-    return tuple(f"{archive}/{quoted}" for archive in (*archives, f"{SNAPSHOT}/{snapshot}"))
+    update = quoted.replace("pool/", "pool/updates/", 1)
+    current = (f"{archive}/{update if archive.endswith('-security') else quoted}" for archive in archives)
+    return (*current, f"{SNAPSHOT}/{snapshot}/{quoted}", f"{SNAPSHOT}-security/{snapshot}/{update}")
 
 
 def fetched(path: str, wanted: str, addresses: tuple[str, ...]) -> bytes:

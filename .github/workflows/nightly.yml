@@ -22,6 +22,19 @@ jobs:
     with:
       tests: all
 
+  locks:
+    name: the images' sources are as new as Debian's
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: read # to check out
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - name: Compare the locks with Debian
+        run: python3 image/compare_locks.py trixie image/*.lock
+
   proof:
     name: proof ${{ matrix.proof }}
     runs-on: ubuntu-24.04

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fnmatch
+import importlib
 import importlib.metadata
 import marshal
 import os
@@ -253,9 +254,31 @@ def test_the_packages_in_the_image_are_those_of_the_lock_file(lock: str, target:
 def test_a_lock_file_says_where_to_look_next_when_the_pool_moved_on() -> None:
     lock = fetch.parse("# comment\nsnapshot 20260101T000000Z\nabc pool/a/a_1+2~3.deb\n")
     assert lock == ("20260101T000000Z", (("abc", "pool/a/a_1+2~3.deb"),))
-    first, second = fetch.places("pool/a/a_1+2~3.deb", lock.snapshot, ["http://mirror/debian"])
+    archives = ["http://mirror/debian", "http://mirror/debian-security"]
+    first, update, second, old_update = fetch.places("pool/a/a_1+2~3.deb", lock.snapshot, archives)
+    assert update == "http://mirror/debian-security/pool/updates/a/a_1%2B2~3.deb"
+    assert old_update.endswith("/archive/debian-security/20260101T000000Z/pool/updates/a/a_1%2B2~3.deb")
     assert first == "http://mirror/debian/pool/a/a_1%2B2~3.deb"
     assert second == "http://snapshot.debian.org/archive/debian/20260101T000000Z/pool/a/a_1%2B2~3.deb"
+
+
+def test_a_locked_file_is_outdated_once_debian_has_a_higher_version(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.syspath_prepend(IMAGE)
+    compare_locks = importlib.import_module("compare_locks")
+    index = "\n\n".join(
+        f"Package: ssl\nVersion: 1:{version}-1\nChecksums-Sha256:\n {'0' * 64} 9 ssl_{version}.orig.tar.gz"
+        for version in ("3.10", "3.9")
+    )
+    newest = compare_locks.choose_newest(compare_locks.read_sources(index))
+    names = (
+        "ssl_3.10.orig.tar.gz",
+        "ssl_3.9.orig.tar.gz",
+        "libssl_3.10-1+b2_armhf.deb",
+        "libssl_3.9-1_arm64.deb",
+    )
+    assert [*compare_locks.find_outdated((f"pool/main/s/ssl/{name}" for name in names), newest)] == [
+        f"{name}: Debian has ssl 1:3.10-1" for name in names[1::2]
+    ]
 
 
 def test_a_file_with_another_hash_is_not_believed(tmp_path: Path) -> None:
