@@ -36,6 +36,7 @@ from swarmlet.coordinator.store.update_commands import (
 )
 from swarmlet.coordinator.updating import waves
 from swarmlet.coordinator.updating.agents import newest_agents, offer
+from swarmlet.coordinator.updating.unfinished_tasks import list_process_tasks
 from swarmlet.coordinator.updating.update_requests import Errands
 from swarmlet.coordinator.updating.update_view import EVENTS, halt_of, view_of
 from swarmlet.coordinator.updating.waves import Node, Situation
@@ -230,10 +231,10 @@ class NodeUpdates:
                 if step.stage is Stage.SWITCHING:
                     self._ask(update, nodes[step.node_uid], waves.attempt_of(update, step))
         is_switching = any(step.stage is Stage.SWITCHING for step in now.steps.values())
-        needs_vote = not now.closed and any(
-            node.votes and node.errand is waves.UpdateRequest.READY for node in now.nodes
+        is_waiting = not now.closed and any(
+            (node.votes or node.tasks) and node.errand is waves.UpdateRequest.READY for node in now.nodes
         )
-        return _BUSY_S if is_switching or needs_vote else _IDLE_S
+        return _BUSY_S if is_switching or is_waiting else _IDLE_S
 
     def _ask(self, update: NodeUpdateRecord, node: Node, attempt: str) -> None:
         release = waves.release_for(update, node)
@@ -331,7 +332,9 @@ class NodeUpdates:
         if status.refusal and (step := self._cluster.agent_of(uid).update_step):
             status = replace(status, refusal=step)  # the same advice as in  problems  and  why
         errand = self._errands.of(uid, peer.conn)
-        return Node(uid, node.name, version, self._clock.boot() - welcomed_s, status, errand, uid in voters)
+        tasks = list_process_tasks(self._cluster, uid) if errand is waves.UpdateRequest.READY else ()
+        connected_s = self._clock.boot() - welcomed_s
+        return Node(uid, node.name, version, connected_s, status, errand, uid in voters, tasks)
 
 
 def is_under_way(view: NodeUpdateView) -> bool:

@@ -8,6 +8,7 @@ Laws, tested as properties:
 * only a node that is there and has the file is in a wave, so one that is away or slow holds up nobody;
 * a node whose connection keeps breaking goes last, and never halts the update for that;
 * a node that had the version and was rolled back by hand is left as it is;
+* a node with unfinished process tasks is in no wave, since its restart would end them;
 * a wave takes no more votes than the coordinators can spare;
 * no more nodes download than the request allows.
 """
@@ -21,6 +22,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from swarmlet.model.names import few
 from swarmlet.model.node_updates import NodeUpdateRecord, Progress, Stage, Step
 from swarmlet.model.releases import Release, is_higher
 from swarmlet.model.updates import SETTLE_S, UpdateStatus
@@ -59,6 +61,7 @@ class Node(NamedTuple):
         status: What its hello said of updates; empty while it is away.
         errand: What it was asked since then.
         votes: Whether it votes with the coordinators.
+        tasks: The names of its unfinished tasks and scheduled runs that are processes.
     """
 
     uid: str
@@ -68,6 +71,7 @@ class Node(NamedTuple):
     status: UpdateStatus = UpdateStatus()
     errand: UpdateRequest = UpdateRequest.NONE
     votes: bool = False
+    tasks: tuple[str, ...] = ()
 
     @property
     def processor(self) -> str:
@@ -152,8 +156,7 @@ def progress_of(now: Situation, node: Node) -> tuple[Progress, str]:
         when = "it reconnects" if node.connected_s is None else "its connection is stable"
         return Progress.AWAY, f"the node is updated when {when}" if goes_on(now) else ""
     if node.errand is UpdateRequest.READY:
-        is_needed = node.votes and now.spare_votes < 1
-        return Progress.READY, _VOTE_NEEDED if is_needed else step.reason
+        return Progress.READY, _explain_wait(now, node) or step.reason
     return Progress.DOWNLOADING if node.errand is UpdateRequest.DOWNLOADING else Progress.QUEUED, step.reason
 
 
@@ -162,6 +165,16 @@ _VOTE_NEEDED: Final = (
     "the node restarts once the coordinators have a majority without its vote; to check, run: stratoswarm"
     " cluster members"
 )
+
+
+def _explain_wait(now: Situation, node: Node) -> str:
+    """Return why a node that has the file must not restart now; an empty text if it may."""
+    if node.tasks:
+        return (
+            f"the node restarts once its tasks have finished: {few(node.tasks, 3)}; to stop one, run:"
+            f" stratoswarm stop {node.tasks[0]}"
+        )
+    return _VOTE_NEEDED if node.votes and now.spare_votes < 1 else ""
 
 
 def _is_flapping(now: Situation, node: Node) -> bool:
@@ -207,7 +220,7 @@ def _wave(now: Situation, ready: Sequence[Node]) -> Iterator[Step]:
     room = min(proven.total() + 1, update.request.wave or max(1, len(now.nodes) // _PARTS))
     number = 1 + max((step.wave for step in now.steps.values()), default=0)
     taken, votes = Counter[str](), now.spare_votes
-    for node in ready:
+    for node in (node for node in ready if not node.tasks):
         if taken.total() < room and taken[node.processor] <= proven[node.processor] and node.votes <= votes:
             taken[node.processor] += 1
             votes -= node.votes

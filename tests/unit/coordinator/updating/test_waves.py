@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from swarmlet.coordinator.updating import waves
+from swarmlet.coordinator.updating.unfinished_tasks import list_process_tasks
 from swarmlet.coordinator.updating.update_view import view_of
 from swarmlet.coordinator.updating.waves import Node, Situation, UpdateRequest, plan, progress_of
 from swarmlet.model.node_updates import (
@@ -21,8 +22,13 @@ from swarmlet.model.node_updates import (
     Step,
     UpdateState,
 )
+from swarmlet.model.spec import Mode
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.updates import FailedUpdate, UpdateStatus
+from swarmlet.model.workload import Kind, RestartPolicy
+from tests.fakes.records import assignment, workload
 from tests.fakes.releases import Signer
+from tests.unit.coordinator.state.test_retention import cluster
 
 OLD, NEW = "0.2.0", "0.3.0"
 RELEASES = tuple(Signer().describe(b"agent", NEW, processor) for processor in ("x86_64", "arm64"))
@@ -228,3 +234,25 @@ def test_a_node_that_had_the_version_and_was_rolled_back_by_hand_is_left_as_it_i
     now = now._replace(steps={"a": step})
     assert "rolled back on the node itself" in waves.progress_of(now, nodes[0])[1]
     assert plan(now).downloads == (nodes[1],)
+
+
+def test_a_node_waits_for_its_process_tasks_and_holds_up_no_other() -> None:
+    work = [
+        workload("train", mode=Mode.BATCH),
+        workload("once", restart=RestartPolicy.NEVER),
+        workload("web", mode=Mode.SERVICE),
+        workload("boxed", mode=Mode.BATCH, kind=Kind.CONTAINER, image="busybox"),
+        workload("done", mode=Mode.BATCH),
+    ]
+    running = [assignment(name, state=AssignmentState.RUNNING) for name in ("train", "once", "web", "boxed")]
+    state = cluster(
+        workloads=work, assignments=[*running, assignment("done", state=AssignmentState.SUCCEEDED)]
+    )
+    idle = Node("b", "b", OLD, 30, ABLE, UpdateRequest.READY)
+    busy = idle._replace(uid="a", name="a", tasks=list_process_tasks(state, "uid-n"))
+    now = Situation(UPDATE, {}, [busy, idle], 1000)
+    assert wave_of(now) == [idle]
+    assert wave_of(now._replace(nodes=[busy])) == []
+    assert "once its tasks have finished: once, train;" in waves.progress_of(now, busy)[1].replace(
+        " and", ","
+    )
