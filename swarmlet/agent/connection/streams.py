@@ -30,8 +30,8 @@ from swarmlet.workloads.supervisor import Supervisor
 
 logger = logging.getLogger(__name__)
 
-#: Most streams at a time beside those to ports, as many as the coordinator opens; further ones are refused.
-MOST_STREAMS = 256
+#: Most streams that follow output, and most others beside those to ports: as many as the coordinator opens.
+MOST_FOLLOWERS, MOST_STREAMS = 2048, 256
 #: Most bytes in a data frame; small enough that control frames need not wait long.
 MOST_CHUNK = 16_384
 _CREDIT = struct.Struct(">I")
@@ -77,6 +77,7 @@ class Streams:
         self._group = group
         self._tasks: dict[int, asyncio.Task[None]] = {}
         self._to_ports: set[int] = set()
+        self._followers: set[int] = set()
         self._credit: dict[int, int] = {}
         self._credit_changed = asyncio.Condition()
         #: Streams that are releasing their targets. Cancelling that would leave a command running.
@@ -85,12 +86,20 @@ class Streams:
     def open(self, request: LogsOpen | StreamOpen) -> bool:
         """Start a stream; return false when its number is in use or there are too many."""
         is_port = isinstance(request, StreamOpen) and isinstance(request.end, ConnectionTarget)
-        ports = len(self._to_ports)
-        is_full = ports >= MOST_CONNECTIONS if is_port else len(self._tasks) - ports >= MOST_STREAMS
+        follows = isinstance(request, LogsOpen) and request.follow
+        ports, followers = len(self._to_ports), len(self._followers)
+        if is_port:
+            is_full = ports >= MOST_CONNECTIONS
+        elif follows:
+            is_full = followers >= MOST_FOLLOWERS
+        else:
+            is_full = len(self._tasks) - ports - followers >= MOST_STREAMS
         if request.stream in self._tasks or is_full:
             return False
         if is_port:
             self._to_ports.add(request.stream)
+        if follows:
+            self._followers.add(request.stream)
         if isinstance(request, LogsOpen):
             self._credit[request.stream] = 0
             serve = partial(self._send_output, request)
@@ -105,6 +114,7 @@ class Streams:
         self._tasks.pop(stream, None)
         self._credit.pop(stream, None)
         self._to_ports.discard(stream)
+        self._followers.discard(stream)
         self._releasing.discard(stream)
 
     async def grant(self, stream: int, payload: bytes) -> None:

@@ -207,7 +207,19 @@ def _is_week(query: Query) -> bool:
 
 async def agent_lines(call: Call[None]) -> AsyncGenerator[bytes, None]:
     """``GET /v1/nodes/{ref}/lines``."""
-    return await node_lines.lines(call.context, call.ref, call.query.output_range())
+    wanted = call.query.output_range()
+    return _begin_at_once(await node_lines.lines(call.context, call.ref, wanted), follows=wanted.follow)
+
+
+async def _begin_at_once(
+    chunks: AsyncGenerator[bytes, None], *, follows: bool
+) -> AsyncGenerator[bytes, None]:
+    """Yield chunks; for a follower first an empty one, which sends the headers before any output."""
+    async with aclosing(chunks):
+        if follows:
+            yield b""
+        async for chunk in chunks:
+            yield chunk
 
 
 def _conditions(query: Query) -> list[Constraint]:
@@ -248,13 +260,16 @@ async def logs(call: Call[None]) -> AsyncGenerator[bytes, None]:
     """``GET /v1/workloads/{ref}/logs``."""
     replica, wanted = call.query.replica(call.context, call.ref), call.query.output_range()
     previous = call.query.flag("previous")
-    return await replica_text.text(call.context, call.ref, replica, wanted, previous=previous)
+    chunks = await replica_text.text(call.context, call.ref, replica, wanted, previous=previous)
+    return _begin_at_once(chunks, follows=wanted.follow)
 
 
 async def lines(call: Call[None]) -> AsyncGenerator[bytes, None]:
     """``GET /v1/workloads/{ref}/lines``."""
     replica, wanted = call.query.replica(call.context, call.ref), call.query.output_range()
-    return await workload_lines.lines(call.context, call.ref, replica, wanted, parts=call.query.flag("parts"))
+    parts = call.query.flag("parts")
+    chunks = await workload_lines.lines(call.context, call.ref, replica, wanted, parts=parts)
+    return _begin_at_once(chunks, follows=wanted.follow)
 
 
 async def port(call: Call[None]) -> Upgrade:

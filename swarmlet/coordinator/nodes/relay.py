@@ -27,8 +27,10 @@ from swarmlet.link.stream_targets import AnyTarget, ConnectionTarget, ContentTar
 if TYPE_CHECKING:
     from swarmlet.coordinator.nodes.connections import Peer
 
-#: Streams of one connection at a time, beside those to ports.
+#: Streams of one connection at a time, beside those to ports and those that follow output.
 MOST_STREAMS = 256
+#: Streams that follow output: enough for all watches of a coordinator, and for the logs that it keeps.
+MOST_FOLLOWERS = 2048
 _LAST_NUMBER = 65_535
 _CREDIT = struct.Struct(">I")
 #: Seconds that a node has to answer a trivial request.
@@ -142,6 +144,7 @@ class Relay:
         self._peer = peer
         self._streams: dict[int, Stream] = {}
         self._node_streams: dict[int, NodeStream] = {}
+        self._followers = 0
         self._last = 0
         #: Numbers of ended streams that would be next too soon; each is passed over once.
         self._too_soon: set[int] = set()
@@ -154,13 +157,15 @@ class Relay:
         Raises:
             BrokenStreamError: The node cannot be reached now.
         """
-        stream = self._add_stream()
+        stream = self._add_stream(follows=request.follow)
+        self._followers += request.follow
         try:
             sent = self._peer.send(replace(request, stream=stream.number))
             if not (sent and self._grant(stream.number, WINDOW)):
                 raise BrokenStreamError("the connection to the node is busy")
             yield stream
         finally:
+            self._followers -= request.follow
             self._free(stream.number)
             if self._streams.pop(stream.number, None) is not None:
                 self._close(stream.number)
@@ -269,12 +274,14 @@ class Relay:
         while self._unclosed and self._peer.send(StreamClose(self._unclosed[0])):
             self._unclosed.popleft()
 
-    def _number(self, *, is_port: bool = False) -> int:
-        count = len(self._streams) + len(self._node_streams)
+    def _number(self, *, is_port: bool = False, follows: bool = False) -> int:
         if is_port:
             count, most = self._to_ports, self._most_to_ports
+        elif follows:
+            count, most = self._followers, MOST_FOLLOWERS
         else:
-            count, most = count - self._to_ports, MOST_STREAMS
+            count = len(self._streams) + len(self._node_streams) - self._to_ports - self._followers
+            most = MOST_STREAMS
         if count >= most:
             raise BrokenStreamError(f"{most} streams from the node are already open, which is the limit")
         # Numbers are reused last, so that late frames of a closed stream do not reach a new one.
@@ -288,8 +295,8 @@ class Relay:
         if 0 < (number - self._last) % _LAST_NUMBER < _LAST_NUMBER // 2:
             self._too_soon.add(number)
 
-    def _add_stream(self) -> Stream:
-        number = self._number()
+    def _add_stream(self, *, follows: bool) -> Stream:
+        number = self._number(follows=follows)
         stream = Stream(number, lambda count: self._grant(number, count), self._is_responsive)
         self._streams[number] = stream
         return stream

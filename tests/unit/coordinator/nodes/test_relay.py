@@ -8,7 +8,7 @@ import struct
 import pytest
 
 from swarmlet import _native
-from swarmlet.coordinator.nodes.relay import MOST_STREAMS, WINDOW, BrokenStreamError, Relay
+from swarmlet.coordinator.nodes.relay import MOST_FOLLOWERS, MOST_STREAMS, WINDOW, BrokenStreamError, Relay
 from swarmlet.errors import SwarmletError, error
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpened
@@ -166,10 +166,11 @@ async def test_numbers_go_round_and_are_never_shared() -> None:
 async def test_streams_of_one_connection_are_bounded() -> None:
     relay = Relay(Channel())
     with contextlib.ExitStack() as stack:
-        for _ in range(MOST_STREAMS):
-            stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
-        with pytest.raises(BrokenStreamError, match="streams from the node are already open"):
-            stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
+        for follow, most in ((True, MOST_FOLLOWERS), (False, MOST_STREAMS)):
+            for _ in range(most):
+                stack.enter_context(relay.output(LogsOpen(0, "a", follow=follow)))
+            with pytest.raises(BrokenStreamError, match=f"{most} streams from the node are already open"):
+                stack.enter_context(relay.output(LogsOpen(0, "a", follow=follow)))
 
 
 async def test_the_number_of_an_old_stream_is_not_the_next_one_after_its_end() -> None:
@@ -226,7 +227,7 @@ async def test_a_joined_stream_ends_in_whatever_order_its_ends_are_told(order) -
     assert StreamClose(1) not in channel.sent, "the node has forgotten that number"
     with contextlib.ExitStack() as stack:
         for _ in range(MOST_STREAMS):  # its place is free
-            stack.enter_context(relay.output(LogsOpen(0, "a", follow=True)))
+            stack.enter_context(relay.output(LogsOpen(0, "a")))
 
 
 async def refuse_the_unknown(relay: Relay, channel: Channel) -> None:
