@@ -6,6 +6,7 @@ import posixpath
 from typing import Final
 
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.causes import Cause
 from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.spec import DAY_S
 from swarmlet.model.workload import WorkloadFields
@@ -48,6 +49,21 @@ def undeclared(workload: str, spec: WorkloadFields, path: str) -> SwarmletError:
     elif near := difflib.get_close_matches(path[:200], spec.outputs or (), n=1, cutoff=0.75):
         hint = f"did you mean {near[0]}?"
     return error(Code.OUTPUT_NOT_KEPT, workload=workload, path=path, detail=detail, hint=hint)
+
+
+def lacks_output(cause: Cause) -> bool:
+    """Return whether a task failed for a missing output, so that its node keeps its other files."""
+    return cause.code == Code.OUTPUT_NOT_KEPT
+
+
+def name_leftovers(assignment_id: str) -> str:
+    """Return the name under which a node keeps the other files of a task that lacks an output."""
+    return f"{assignment_id}.left"
+
+
+def place_leftover(path: str) -> str:
+    """Return the place among those files of an absolute path, or of one in the task's directory."""
+    return ("/root" if path.startswith("/") else "/directory") + place_of(path).rstrip("/")
 
 
 def missing_remark(place: str, why: str) -> str:

@@ -19,9 +19,10 @@ from swarmlet.client.streams.copy_out import Remarks, fetch
 from swarmlet.client.streams.exec_stream import PartSender, received
 from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model import exec_frames
+from swarmlet.model.causes import cause_of
 from swarmlet.model.exec_frames import Part
 from swarmlet.model.names import few
-from swarmlet.model.outputs import is_output, undeclared
+from swarmlet.model.outputs import is_output, lacks_output, undeclared
 from swarmlet.model.requests import FilesRequest, OutputsRequest
 from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.views import AssignmentView, Goal, WorkloadView
@@ -207,6 +208,8 @@ def open_source(
                 may_have_ended and _has_ended(api.workloads.get(view.workload_id, wait=Goal.ENDED), replica)
             ):
                 raise
+        if any(lacks_output(cause_of(task)) for task in newest_tasks(view, replica)):
+            return open_remote(kept=True)
         raise undeclared(view.name, view.spec, path)
     try:
         # The coordinator refuses a request that names none of several tasks.

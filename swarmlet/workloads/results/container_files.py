@@ -17,7 +17,7 @@ import msgspec
 
 from swarmlet import decoding
 from swarmlet.errors import SwarmletError
-from swarmlet.model.outputs import place_of
+from swarmlet.model.outputs import place_leftover, place_of
 from swarmlet.model.paths import is_in
 from swarmlet.model.tar_limits import BoundedTar
 from swarmlet.system.engine_connection import Answer
@@ -56,13 +56,27 @@ class ContainerFiles:
     def collect(self, tree: Tree, outputs: Iterable[str]) -> None:
         """Add the outputs to ``tree``; a relative path begins in the working directory."""
         for output in outputs:
-            with tree.output(place_of(output)):
-                path = self._resolved(place_of(posixpath.join(self._directory, output)))
-                try:
-                    with self._archive("GET", path) as (_, body, _):
-                        self._unpack(tree, place_of(output), path, body)
-                except tarfile.TarError as failure:
-                    raise NotKeptError(f"the container engine sent incomplete data ({failure})") from None
+            self._add(tree, place_of(output), output)
+
+    def collect_leftovers(self, tree: Tree, missing: Iterable[str]) -> None:
+        """Add the folder of each missing output to ``tree``: the working directory for a relative one.
+
+        The root directory is never added: it has the whole image.
+        """
+        folders = {posixpath.dirname(place_of(one)) if one.startswith("/") else "." for one in missing}
+        for folder in sorted(folders):
+            is_inner = any(is_in(folder, other) for other in folders - {folder, ".", "/"})
+            if not is_inner and place_of(posixpath.join(self._directory, folder)) != "/":
+                self._add(tree, place_leftover(folder), folder)
+
+    def _add(self, tree: Tree, place: str, source: str) -> None:
+        with tree.output(place):
+            path = self._resolved(place_of(posixpath.join(self._directory, source)))
+            try:
+                with self._archive("GET", path) as (_, body, _):
+                    self._unpack(tree, place, path, body)
+            except tarfile.TarError as failure:
+                raise NotKeptError(f"the container engine sent incomplete data ({failure})") from None
 
     def _resolved(self, path: str) -> str:
         """Return a path without links; raise if it is not among the container's own files."""

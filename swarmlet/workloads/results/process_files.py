@@ -12,7 +12,7 @@ import stat
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from swarmlet.model.outputs import place_of
+from swarmlet.model.outputs import place_leftover, place_of
 from swarmlet.workloads.results.tree import NEVER_WRITTEN, NO_FILE, NotKeptError, Tree, reason_of
 
 
@@ -28,6 +28,14 @@ def collect(tree: Tree, directory: Path, outputs: Iterable[str]) -> None:
                 _add_output(tree, place, directory, path.relative_to(directory).parts)
             except (FileNotFoundError, NotADirectoryError):
                 raise NotKeptError(NEVER_WRITTEN) from None
+
+
+def collect_leftovers(tree: Tree, directory: Path) -> None:
+    """Add each entry of a process's private ``directory`` to ``tree``, as far as it has room."""
+    directory = Path(os.path.realpath(directory))
+    for name in sorted(os.listdir(directory)):  # noqa: PTH208 - names are all that is wanted
+        with tree.output(place := place_leftover(name)):
+            _add_output(tree, place, directory, (name,))
 
 
 def _add_output(tree: Tree, place: str, directory: Path, names: tuple[str, ...]) -> None:

@@ -12,7 +12,7 @@ import contextlib
 import math
 import os
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, cast
@@ -21,7 +21,7 @@ import msgspec
 
 from swarmlet import _native, decoding
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.outputs import keep_s, place_of
+from swarmlet.model.outputs import keep_s, name_leftovers, place_of
 from swarmlet.model.workload import Assignment
 from swarmlet.workloads.driver_protocol import Run, Settings, is_safe_name
 from swarmlet.workloads.persistence.contents import Contents
@@ -33,6 +33,7 @@ from swarmlet.workloads.results.tree import Tree, reason_of, sync
 if TYPE_CHECKING:
     from swarmlet.workloads.containers.engine import Engine
     from swarmlet.workloads.containers.run import ContainerRun
+    from swarmlet.workloads.results.container_files import ContainerFiles
 
 _ABOUT: Final = "about.json"
 _FILES: Final = "files"
@@ -107,6 +108,30 @@ class Results:
         self._added.set()
         return _printable_faults(tree)
 
+    async def keep_leftovers(self, assignment: Assignment, run: Run, missing: Sequence[str]) -> bool:
+        """Keep the folders in which ``missing`` outputs were expected; return whether anything was kept.
+
+        Unlike outputs, these files only use free room: they evict nothing.
+        """
+        name = name_leftovers(assignment.assignment_id)
+        async with self._turns:
+            limit = await self._left_for(assignment.assignment_id) - await asyncio.to_thread(self.used, {})
+            tree = Tree(self._unfinished(name) / _FILES, limit, lambda size: self._lacking(size) <= 0)
+            try:
+                if assignment.spec.kind.needs_engine:
+                    collect = partial((await self._open_container(run)).collect_leftovers, missing=missing)
+                else:
+                    directory = self._work.path(assignment.assignment_id)
+                    collect = partial(process_files.collect_leftovers, directory=directory)
+                await asyncio.to_thread(self._store, name, tree, collect, keep_s(assignment.spec))
+            except Exception:  # noqa: BLE001 - the task's end has to be reported whatever went wrong here
+                await asyncio.to_thread(self._remove, name)
+                return False
+            finally:
+                tree.is_cancelled = True
+        self._added.set()
+        return tree.files > 0
+
     async def release(self, assignment_id: str) -> None:
         """Count the outputs of a task whose own files are gone, and evict the oldest beyond the limit."""
         self._held.discard(assignment_id)
@@ -178,6 +203,10 @@ class Results:
         if not assignment.spec.kind.needs_engine:
             directory = self._work.path(assignment.assignment_id)
             return partial(process_files.collect, directory=directory, outputs=outputs)
+        return partial((await self._open_container(run)).collect, outputs=outputs)
+
+    async def _open_container(self, run: Run) -> ContainerFiles:
+        """Return the files of an ended container."""
         from swarmlet.workloads.containers.storage.volumes import ask_engine  # noqa: PLC0415 - only for containers
         from swarmlet.workloads.results.container_files import ContainerFiles  # noqa: PLC0415 - as above
 
@@ -185,7 +214,7 @@ class Results:
         inspected = await ask_engine(self._engine(), "GET", f"/containers/{container_id}/json")
         if inspected is None:
             raise error(Code.ENGINE_REFUSED, detail="the container was removed outside Swarmlet")
-        return partial(ContainerFiles(self._engine(), container_id, inspected).collect, outputs=outputs)
+        return ContainerFiles(self._engine(), container_id, inspected)
 
     async def _left_for(self, name: str) -> float:
         """Return the lent bytes that the replicas and volumes leave, apart from those of one assignment."""
@@ -242,9 +271,13 @@ class Results:
 
     def _make_room(self, size: int) -> bool:
         """Return whether the disk has room for ``size`` more bytes, after evicting older outputs."""
-        status = os.statvfs(self._directory)
-        missing = size + SPARE - status.f_bavail * status.f_frsize
+        missing = self._lacking(size)
         return missing <= 0 or self.evict(missing, {}) > 0
+
+    def _lacking(self, size: int) -> int:
+        """Return the bytes that the disk lacks for ``size`` more; at most 0 if it has room."""
+        status = os.statvfs(self._directory)
+        return size + SPARE - status.f_bavail * status.f_frsize
 
     def _known(self) -> dict[str, About]:
         """Return the records, which are read once; remove what an earlier agent left unfinished."""

@@ -40,13 +40,14 @@ class Tree:
 
     Attributes:
         size: The bytes of all entries.
+        files: The number of files that were added.
         faults: The reason for each place that was not kept.
         is_cancelled: Set to end the work at the next entry or piece.
     """
 
     def __init__(self, root: Path, limit: float, make_room: Callable[[int], bool]) -> None:
         """Fill ``root`` with at most ``limit`` bytes; ``make_room`` says whether the disk has some more."""
-        self.size = 0
+        self.size = self.files = 0
         self.faults: dict[str, str] = {}
         self.is_cancelled = False
         self._root = root
@@ -58,12 +59,12 @@ class Tree:
     @contextlib.contextmanager
     def output(self, place: str) -> Iterator[None]:
         """Keep one output during a block; after a failure remove all of it, and note why."""
-        size, entries = self.size, self._entries
+        size, entries, files = self.size, self._entries, self.files
         try:
             self._add_parents(place)
             yield
         except (NotKeptError, OSError) as failure:
-            self.size, self._entries = size, entries
+            self.size, self._entries, self.files = size, entries, files
             self.faults = {other: why for other, why in self.faults.items() if not is_in(other, place)}
             self.faults[place] = reason_of(failure)
             with contextlib.suppress(OSError):
@@ -96,6 +97,7 @@ class Tree:
                 file.write(piece)
             file.flush()
             os.fsync(file.fileno())
+        self.files += 1
         with contextlib.suppress(OSError, OverflowError):  # a file system without modes, or this time
             path.chmod(mode & 0o755 | 0o400)
             os.utime(path, (time_s, time_s))
@@ -113,6 +115,7 @@ class Tree:
                 self.add_copy(place, content, status.st_size, status.st_mode, status.st_mtime)
         else:
             os.fsync(descriptor)
+            self.files += 1
 
     def add_again(self, place: str, first: str) -> None:
         """Add a second name of the file that was added at ``first``."""

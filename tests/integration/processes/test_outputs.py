@@ -99,6 +99,22 @@ def test_a_program_downloads_all_outputs_and_hears_of_missing_ones(
     assert "the output never is not kept: the task did not create it" in caplog.text
 
 
+def test_a_task_that_writes_its_result_under_another_name_fails_and_keeps_it(
+    world: World, swarm: Swarm, tmp_path: Path
+) -> None:
+    train = ("--name", "train", "--outputs", "model.pt", "--", *sh("echo weights >model.pth"))
+    done = world.stratoswarm("run", "--wait", *train)
+    assert (done.returncode, world.workload("train")["state"]) == (1, "failed")
+    assert "the output model.pt is not kept: the task did not create it" in world.workload("train")["reason"]
+    eventually(lambda: not [*(world.directory / "pi/work").glob("*/model.pth")], "its directory going")
+    world.stratoswarm_ok("cp", "train:model.pth", str(tmp_path))
+    assert (tmp_path / "model.pth").read_text() == "weights\n"
+    assert "SWL-562" in world.stratoswarm("cp", "train:../../about.json", str(tmp_path)).stderr
+    assert "may contain secrets" in refusal(
+        lambda: swarm.workload("train").download("model.pth"), Code.OUTPUT_NOT_KEPT
+    )
+
+
 def test_a_short_task_without_outputs_says_that_it_keeps_none(world: World, tmp_path: Path) -> None:
     agent = world.device("open", token=world.token("--allow", "exec"))
     world.wait_state("open", "ready")
@@ -128,7 +144,7 @@ def test_no_link_leads_the_agent_to_files_that_are_not_the_tasks(
     (out.parent / "go").touch()
     for path in ("file", "folder/key", "up", "out/link", "out/link/key"):
         assert "a link points outside" in refusal(lambda: job.download(path), Code.OUTPUT_NOT_KEPT)  # noqa: B023
-    assert "only its outputs" in refusal(lambda: job.download("out/../../about.json"), Code.OUTPUT_NOT_KEPT)
+    assert "not an output" in refusal(lambda: job.download("out/../../about.json"), Code.OUTPUT_NOT_KEPT)
     assert "out/pipe: the path is neither" in refusal(lambda: job.download("out"), Code.COPY_FAILED)
     assert [(path.name, path.is_symlink()) for path in Path("out").iterdir()] == [("link", True)]
 
@@ -211,3 +227,8 @@ def test_a_container_without_a_shell_has_outputs_but_not_what_the_node_mounts(
         assert "is a mount" in refusal(lambda: job.download("up/key"), Code.OUTPUT_NOT_KEPT)
         assert "is a mount" in refusal(lambda: job.download("/etc/app"), Code.COPY_FAILED)
         assert list(Path("app").iterdir()) == []
+        steps = "mkdir /tmp/out fill /tmp/out/model.pth 1 exit 0"
+        job = swarm.run(steps, image=image, outputs=["/tmp/out/model.pt"])
+        assert job.wait() == 1
+        world.stratoswarm_ok("cp", f"{job.name}:/tmp/out/model.pth", str(tmp_path))
+        assert (tmp_path / "model.pth").stat().st_size == 1_000_000

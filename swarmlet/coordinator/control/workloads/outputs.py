@@ -13,8 +13,9 @@ from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.node_stream import Carrier
 from swarmlet.link.stream_targets import OutputsTarget
+from swarmlet.model.causes import cause_of
 from swarmlet.model.membership import PAST
-from swarmlet.model.outputs import is_output, keep_s, undeclared
+from swarmlet.model.outputs import is_output, keep_s, lacks_output, name_leftovers, place_leftover, undeclared
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.requests import OutputsRequest
 from swarmlet.model.rollout import format_numbers
@@ -31,9 +32,14 @@ async def download(context: Context, ref: str, request: OutputsRequest) -> Upgra
     """
     row, cluster = lookup.workload(context, ref), context.services.cluster
     name = shown_name(cluster, row.spec)
-    if not is_output(row.spec, request.path):
+    is_leftover = not is_output(row.spec, request.path)
+    if is_leftover and not any(
+        lacks_output(cause_of(one)) for one in cluster.latest(row.workload_id).values()
+    ):
         raise undeclared(name, row.spec, request.path)
     record = _ended_task(context, row, name, request)
+    if is_leftover:
+        _refuse_leftover(context, row, record, request.path)
     until_ms = record.state_since_ms + keep_s(row.spec) * 1000
     until_s = until_ms // 1000
     node, again = (
@@ -52,10 +58,23 @@ async def download(context: Context, ref: str, request: OutputsRequest) -> Upgra
         detail = "the node that stored them has left the cluster, or was lost before the task finished"
         raise error(Code.OUTPUTS_GONE, workload=name, detail=detail, hint=again)
     await record_entry(context, record, row.spec.name, f"cp from {request.path}")
-    target = OutputsTarget(
-        record.assignment_id, request.path, f"{name}.{record.replica}" if row.wanted > 1 else name
-    )
+    task = f"{name}.{record.replica}" if row.wanted > 1 else name
+    if is_leftover:
+        target = OutputsTarget(name_leftovers(record.assignment_id), place_leftover(request.path), task)
+    else:
+        target = OutputsTarget(record.assignment_id, request.path, task)
     return Upgrade(_opened(context, record, target, until_s), ends_with_caller=True)
+
+
+def _refuse_leftover(context: Context, row: WorkloadRecord, record: AssignmentRecord, path: str) -> None:
+    """Refuse a path that is no output, unless the task lacks one and the user may read all its files."""
+    name = shown_name(context.services.cluster, row.spec)
+    if not lacks_output(cause_of(record)):
+        raise undeclared(name, row.spec, path)
+    if not context.access.exec:
+        detail = "it is not an output, and the task's other files may contain secrets"
+        hint = "ask a user with the exec permission to copy it"
+        raise error(Code.OUTPUT_NOT_KEPT, workload=name, path=path, detail=detail, hint=hint)
 
 
 def _ended_task(
