@@ -7,7 +7,7 @@ import os
 import re
 import secrets
 import subprocess
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -30,7 +30,7 @@ from swarmlet.model.offsite import (
     OffsiteView,
     without_password,
 )
-from swarmlet.model.offsite_workload import CONTENT, FILES, SSH_KEY
+from swarmlet.model.offsite_workload import CONTENT, FILES, HOST_KEY, KNOWN_HOSTS, SSH_KEY, lacks_host_key
 from swarmlet.model.text import printable
 from swarmlet.model.views import WorkloadView
 
@@ -89,14 +89,16 @@ def turn_on(
                 f"opening {without_password(place.repository)} and downloading the backups that are missing "
                 "from the folder"
             )
-            for name in filter(BACKUP_NAME.fullmatch, _output_of(api, task).splitlines()):
+            lines = _output_of(api, task).splitlines()
+            for name in filter(BACKUP_NAME.fullmatch, lines):
                 reporter.say(f"downloaded {name}")
         except SwarmletError as failure:
             if earlier is None and failure.code in {Code.OFFSITE_FAILED, Code.REQUEST_REFUSED}:
                 place.sheet.unlink(missing_ok=True)
             raise
-        _write(place.sheet, text)
-        return request
+        keys = _pin_host_key(keys, lines, reporter)
+        _write(place.sheet, sheet_of(keys, cluster.name, cluster.cluster_id, settings, paths))
+        return replace(request, variables=dict(keys.variables))
 
     try:
         request = opened(keys)
@@ -110,6 +112,15 @@ def turn_on(
     if earlier is None and before.repository == without_password(place.repository):
         reporter.warn("keep the earlier recovery sheet too: the copies made so far need its passphrase")
     return api.offsite.turn_on(request)
+
+
+def _pin_host_key(keys: Keys, lines: Iterable[str], reporter: Reporter) -> Keys:
+    """Return the keys with that of a new SFTP server, which the task that opened it has printed."""
+    known = [line.removeprefix(HOST_KEY) for line in lines if line.startswith(HOST_KEY)]
+    if not (known and lacks_host_key(keys.variables)):
+        return keys
+    reporter.say("stored the server's host key; the copies will refuse any other")
+    return keys._replace(variables={**keys.variables, KNOWN_HOSTS + CONTENT: "\n".join(known)})
 
 
 def status(api: Api) -> OffsiteView:
@@ -156,6 +167,10 @@ def _output_of(api: Api, task: WorkloadView) -> str:
 
 def _failure_of(code: int, output: str) -> SwarmletError:
     lines = dict.fromkeys(printable(line.strip(), 300) for line in output.splitlines() if line.strip())
+    if "Host key verification failed" in output:
+        detail = "the SFTP server has another host key than the stored one"
+        hint = "if you have replaced the server, give its new key:  --ssh-known-hosts FILE"
+        return error(Code.OFFSITE_FAILED, detail=detail, hint=hint, exit_code=str(code))
     detail, hint = {
         WRONG_PASSWORD: (
             "the repository already exists, and has a different password",

@@ -115,6 +115,7 @@ def _options(settings: OffsiteRequest) -> Iterator[str]:
     given = (
         ("--folder", settings.folder),
         *(("--also", name) for name in settings.also),
+        *(("--local-only", name) for name in settings.local_only),
         ("--keep", settings.keep),
         ("--limit-upload", settings.limit_upload),
         ("--image", settings.image),

@@ -21,8 +21,10 @@ KEEP_PATTERN: Final = r"\A(|all|[1-9][0-9]{0,3}[hdwmy](,[1-9][0-9]{0,3}[hdwmy]){
 REPOSITORY, PASSWORD = "RESTIC_REPOSITORY", "RESTIC_PASSWORD"
 #: Exit codes of restic, and three of our own.
 NO_REPOSITORY, WRONG_PASSWORD, NO_SUCH_BACKUP, NOT_OPENED, EMPTIED = 10, 12, 20, 21, 22
+UNREADABLE: Final = 3
 #: What they mean for a run that makes a copy.
 MEANINGS: Final = {
+    UNREADABLE: "the copy lacks files that the node cannot read; its log names them",
     NO_REPOSITORY: "there is no repository at that address any more",
     WRONG_PASSWORD: "the password of the repository is wrong",
     NOT_OPENED: "the repository does not respond, or rejects the credentials",
@@ -39,6 +41,7 @@ class OffsiteRequest(msgspec.Struct, frozen=True, kw_only=True):
         folder: The folder with the backups.
         node: Its node, where several lend it.
         also: Further folders of that node.
+        local_only: Apps whose scheduled backups may go to folders that are not copied.
         variables: The variables of restic, with its repository and its password.
         passphrase: Encrypts the keys in the cluster's own backup. It never reaches a node.
         keep: How many copies stay, such as ``7d,4w,12m``; or ``all``. Without it, as many as so far.
@@ -49,6 +52,7 @@ class OffsiteRequest(msgspec.Struct, frozen=True, kw_only=True):
     folder: Annotated[Called, limits(flag="--folder")]
     node: Annotated[Name, limits(flag="--node")] = ""
     also: Annotated[tuple[Called, ...], limits(max_length=15, flag="--also")] = ()
+    local_only: Annotated[tuple[Name, ...], limits(max_length=100, flag="--local-only")] = ()
     variables: Annotated[dict[Variable, Text], limits(max_length=100, flag="--env-file")]
     passphrase: Annotated[str, limits(min_length=16, max_length=256)]
     keep: Annotated[

@@ -14,6 +14,7 @@ from swarmlet.model.offsite import (
     NO_SUCH_BACKUP,
     NOT_OPENED,
     OFFSITE_APP,
+    UNREADABLE,
     WRONG_PASSWORD,
     OffsiteRequest,
 )
@@ -32,9 +33,17 @@ PASSPHRASE: Final = "backup/passphrase"  # noqa: S105 - a name
 #: The place of the lent folders in a container, and so in the repository.
 DATA: Final = "/data"
 #: Variables that name a file. Its content travels in a variable with the ending ``CONTENT``.
-SSH_KEY: Final = "SSH_KEY_FILE"
-FILES, CONTENT = (SSH_KEY, "RESTIC_CACERT", "GOOGLE_APPLICATION_CREDENTIALS"), "_CONTENT"
-SSH_OPTIONS: Final = f"-i ${SSH_KEY} -o StrictHostKeyChecking=accept-new -o ServerAliveInterval=60"
+SSH_KEY, KNOWN_HOSTS = "SSH_KEY_FILE", "SSH_KNOWN_HOSTS_FILE"
+FILES, CONTENT = (SSH_KEY, KNOWN_HOSTS, "RESTIC_CACERT", "GOOGLE_APPLICATION_CREDENTIALS"), "_CONTENT"
+#: Only the task that opens a repository sets ``NEW_HOST``, and only while no key of the server is known.
+SSH_OPTIONS: Final = (
+    f"-i ${SSH_KEY} -o UserKnownHostsFile=${KNOWN_HOSTS} -o GlobalKnownHostsFile=/dev/null"
+    " -o StrictHostKeyChecking=${NEW_HOST:-yes} -o ServerAliveInterval=60"
+)
+#: Stands before each line of ``known_hosts`` that this task prints.
+HOST_KEY: Final = "host key: "
+#: The variable with the apps whose scheduled backups need no off-site copy.
+LOCAL_ONLY: Final = "LOCAL_ONLY"
 
 _TASK_CACHE: Final = "/tmp/cache"  # noqa: S108 - in a container
 _PERIODS: Final = {"h": "hourly", "d": "daily", "w": "weekly", "m": "monthly", "y": "yearly"}
@@ -67,8 +76,11 @@ fetch() {
 # ``init`` refuses a repository that exists, and creates a bucket that does not. A new folder first gets the
 # newest backup of each application, because its own copies become the latest ones.
 _OPEN: Final = f"""\
-soon 30 init && exit
-probe 15 || exit
+[ -n "${KNOWN_HOSTS}" ] || {{ {KNOWN_HOSTS}=$(mktemp); NEW_HOST=accept-new; }}
+soon 30 init; created=$?
+[ $created = 0 ] || probe 15 || exit
+sed 's/^/{HOST_KEY}/' "${KNOWN_HOSTS}"
+[ $created != 0 ] || exit 0
 {_FETCH}\
 last=$(run snapshots --no-lock --host "$CLUSTER" --latest 1 --json) || exit
 case $last in *'"id"'*) ;; *) exit 0 ;; esac
@@ -79,8 +91,9 @@ done
 """
 
 # A run that a power cut has ended leaves its lock, which counts as stale after half an hour at the latest.
-# Exit code 3 means that a file vanished, as an old backup does after a new one. A folder that has lost all
-# its files, as with a replaced disk, must not become the latest copy.
+# Exit code 3 means that the copy lacks a file. One that vanished, as an old backup does after a new one, is
+# worth a second try. An unreadable one fails the run, but only after old copies were removed. A folder that
+# has lost all its files, as with a replaced disk, must not become the latest copy.
 _COPY: Final = f"""\
 unlocked() {{
   for _ in $(seq 35); do
@@ -91,7 +104,9 @@ unlocked() {{
   return $code
 }}
 copy() {{
-  unlocked backup --host "$CLUSTER" --exclude '{DATA}/*/.*.partial' --limit-upload "$LIMIT" --json -q {DATA}
+  unlocked backup --host "$CLUSTER" --exclude '{DATA}/*/.*.partial' --limit-upload "$LIMIT" \\
+    --json -q {DATA} 2>/cache/errors
+  copied=$?; cat /cache/errors >&2
 }}
 probe || exit
 for folder in {DATA}/*; do
@@ -100,7 +115,9 @@ for folder in {DATA}/*; do
   echo "the folder ${{folder##*/}} is empty, and the last copy has files in it" >&2
   exit {EMPTIED}
 done
-copy || {{ code=$?; [ $code = 3 ] && copy; }} || exit $code
+copy
+[ $copied != {UNREADABLE} ] || grep '"item"' /cache/errors | grep -qv 'no such file' || copy
+[ $copied = 0 ] || [ $copied = {UNREADABLE} ] || exit $copied
 [ -z "$KEEP" ] || unlocked forget --host "$CLUSTER" --group-by host --quiet $KEEP || exit
 if [ -z "$(find /cache/checked -mtime -7 2>/dev/null)" ]; then
   [ -z "$KEEP" ] || unlocked prune --quiet --limit-upload "$LIMIT" || exit
@@ -108,6 +125,8 @@ if [ -z "$(find /cache/checked -mtime -7 2>/dev/null)" ]; then
   date +%s >/cache/checked
 fi
 echo "{{\\"checked\\": $(cat /cache/checked)}}"
+[ $copied = 0 ] || sed -n 's|.*"item":"{DATA}/\\(.*\\)".*|cannot read \\1|p' /cache/errors | sort -u >&2
+exit $copied
 """
 
 # The names of backups sort by their times. Each snapshot's id follows the paths that were found in it.
@@ -122,6 +141,11 @@ set -- $(echo "$found" | awk -v RS=, -F '"' -v before="$FOLDER/$WANTED-$BEFORE" 
 {_FETCH}\
 fetch "$1" "$2"
 """
+
+
+def lacks_host_key(variables: Mapping[str, str]) -> bool:
+    """Return whether restic would use SSH without knowing the key of its server."""
+    return SSH_KEY + CONTENT in variables and not variables.get(KNOWN_HOSTS + CONTENT)
 
 
 def file_lines(variables: Collection[str]) -> str:
@@ -148,6 +172,7 @@ def copy_deployment(
         "KEEP": keep,
         "LIMIT": str(request.limit_upload),
         "RESTIC_CACHE_DIR": "/cache",
+        LOCAL_ONLY: " ".join(request.local_only),
     }
     names = dict.fromkeys((request.folder, *request.also))
     workload = replace(

@@ -18,7 +18,7 @@ from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, usage_error
 from swarmlet.model.names import to_node_name
 from swarmlet.model.offsite import DEFAULT_KEEP, OFFSITE_APP, DownloadRequest, OffsiteRequest, OffsiteView
-from swarmlet.model.offsite_workload import IMAGE, NAME, SSH_KEY
+from swarmlet.model.offsite_workload import IMAGE, KNOWN_HOSTS, NAME, SSH_KEY
 from swarmlet.model.sizes import amount
 
 
@@ -54,12 +54,25 @@ def add_on(parser: Parser) -> None:
         help="also copy this host folder from the same node (repeat for more)",
     )
     parser.add_argument(
+        "--local-only",
+        action="append",
+        default=[],
+        metavar="APP",
+        help="allow this app's scheduled backups to go to a folder that is not copied (repeat for more)",
+    )
+    parser.add_argument(
         "--env-file",
         metavar="FILE",
         help="a file with environment variables for restic, such as AWS_ACCESS_KEY_ID and "
         "AWS_SECRET_ACCESS_KEY",
     )
     parser.add_argument("--ssh-key", metavar="FILE", help="the private key for SFTP")
+    parser.add_argument(
+        "--ssh-known-hosts",
+        metavar="FILE",
+        help="a known_hosts file with the SFTP server's key (default: the key in the recovery sheet, or else"
+        " the key that the server presents now)",
+    )
     parser.add_argument(
         "--keep",
         default="",
@@ -134,8 +147,10 @@ def on(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Turn the copies on, or change their settings."""
     variables = read_env_file(args.env_file, render.warn) if args.env_file else {}
     variables |= {SSH_KEY: args.ssh_key} if args.ssh_key else {}
+    variables |= {KNOWN_HOSTS: args.ssh_known_hosts} if args.ssh_known_hosts else {}
     settings = OffsiteRequest(
         folder=args.folder, node=args.node, also=tuple(args.also), keep=args.keep,
+        local_only=tuple(args.local_only),
         limit_upload=args.limit_upload, image=args.image, variables={}, passphrase="",
     )  # fmt: skip
     view = offsite.turn_on(

@@ -7,14 +7,17 @@ from collections.abc import Iterable, Iterator
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.offsite_copier import copier_of, copying_node, misses_folder
-from swarmlet.coordinator.transfers.application_lookup import Application, application_of
+from swarmlet.coordinator.transfers.application_lookup import Application, application_of, backup_name_of
+from swarmlet.errors import invalid_request
 from swarmlet.model import proxy_workload
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.names import few
 from swarmlet.model.notes import Note
-from swarmlet.model.offsite import OFFSITE_APP
-from swarmlet.model.records import NodeRecord
+from swarmlet.model.offsite import OFFSITE_APP, OffsiteRequest
+from swarmlet.model.offsite_workload import LOCAL_ONLY
+from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import BackupPolicy
+from swarmlet.model.workload import WorkloadSpec
 
 
 def lenders_of(cluster: ClusterState, folder: str, name: str) -> list[NodeRecord]:
@@ -66,6 +69,8 @@ def schedule_note(cluster: ClusterState, app: str, policy: BackupPolicy) -> Note
     row = copier_of(cluster)
     if row is None or not misses_folder(cluster, lenders[0].node_uid, folder):
         return None
+    if backup_name_of(app) in _list_local_only(cluster, row):
+        return None
     node, copied = copying_node(cluster, row), (row.spec.folders or ())[0].name
     if node is None or node.state in {*PAST, NodeState.DOWN}:
         step = f"stratoswarm offsite on URL --folder {folder} --node {lenders[0].name}"
@@ -73,6 +78,82 @@ def schedule_note(cluster: ClusterState, app: str, policy: BackupPolicy) -> Note
         step = f"set  folder: {copied}, node: {node.name}  in the backup settings, and deploy"
     detail = f"they go to the host folder {folder} on {lenders[0].name}"
     return Note(f"backup-local:{app}", f"{subject} are not copied off site", detail, step)
+
+
+def _list_local_only(cluster: ClusterState, copier: WorkloadRecord) -> set[str]:
+    """Return the backup names of the apps whose scheduled backups need no off-site copy."""
+    names = cluster.whole.whole_spec(copier.workload_id).env.get(LOCAL_ONLY, "")
+    return {*map(backup_name_of, names.split())}
+
+
+def _find_ready_lender(cluster: ClusterState, policy: BackupPolicy) -> NodeRecord | None:
+    """Return the node that scheduled backups go to, unless they fail anyway or that node may be lost."""
+    lenders = candidates(cluster, policy.folder, policy.node)
+    return lenders[0] if len(lenders) == 1 and lenders[0].state is NodeState.READY else None
+
+
+def refuse_uncopied_schedules(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> None:
+    """Refuse a new schedule whose backups would miss the off-site copies.
+
+    A workload may keep the folder that it has, so that no restore or recovery is refused.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    copier = copier_of(cluster)
+    node = None if copier is None else copying_node(cluster, copier)
+    if copier is None or node is None or node.state in {*PAST, NodeState.DOWN}:
+        return
+    for spec in specs:
+        if not (policy := spec.backup) or not policy.schedule:
+            continue
+        app, lender = spec.app or spec.name, _find_ready_lender(cluster, policy)
+        earlier = (cluster.workloads[key].spec.backup for key in cluster.names.named(spec.name))
+        if any(
+            one and one.schedule and (one.folder, one.node) == (policy.folder, policy.node) for one in earlier
+        ):
+            continue
+        if lender is None or not misses_folder(cluster, lender.node_uid, policy.folder):
+            continue
+        if backup_name_of(app) not in _list_local_only(cluster, copier):
+            copied = (copier.spec.folders or ())[0].name
+            raise invalid_request(
+                _describe_miss(app, policy.folder, lender),
+                f"set  folder: {copied}, node: {node.name}  in the backup settings; or, to keep them only"
+                f" there, run  stratoswarm offsite on  again with  --local-only {app}",
+            )
+
+
+def refuse_missed_schedules(cluster: ClusterState, request: OffsiteRequest, node: NodeRecord) -> None:
+    """Refuse off-site copies from a node that would leave out the folder of a scheduled backup.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    allowed = {*map(backup_name_of, request.local_only)}
+    missed = {
+        name: (policy.folder, lender)
+        for name, (_, policy) in sorted(schedules(cluster).items())
+        if name not in allowed and (lender := _find_ready_lender(cluster, policy))
+        if lender.node_uid != node.node_uid or policy.folder not in {request.folder, *request.also}
+    }
+    if not missed:
+        return
+    steps = dict.fromkeys(
+        f"--also {folder}" if lender.node_uid == node.node_uid else f"--local-only {name}"
+        for name, (folder, lender) in missed.items()
+    )
+    raise invalid_request(
+        "; ".join(_describe_miss(name, *missed[name]) for name in [*missed][:3]),
+        f"send those backups to  folder: {request.folder}, node: {node.name},  or add  {' '.join(steps)}",
+    )
+
+
+def _describe_miss(app: str, folder: str, lender: NodeRecord) -> str:
+    return (
+        f"the scheduled backups of {app} would not be copied off site, because they go to the host folder"
+        f" {folder} on {lender.name}"
+    )
 
 
 def folder_warnings(

@@ -132,12 +132,8 @@ class Estate:
         return server.received
 
     def shell(self, script: str) -> None:
-        """Run a script with restic; its ssh keeps the keys of hosts in the test's folder."""
-        (own_ssh := self.home.directory / "bin/ssh").parent.mkdir(exist_ok=True)
-        known = f"-o UserKnownHostsFile={self.home.directory}/known_hosts"
-        own_ssh.write_text(f'#!/bin/sh\nexec {shutil.which("ssh")} {known} "$@"\n')
-        own_ssh.chmod(0o755)
-        env = {"PATH": f"{own_ssh.parent}:{tools()}:{os.environ['PATH']}", "HOME": str(self.home.directory)}
+        """Run a script with restic."""
+        env = {"PATH": f"{tools()}:{os.environ['PATH']}", "HOME": str(self.home.directory)}
         subprocess.run(self.home.desk.command(["sh", "-ec", script]), env=env, check=True, timeout=300)
 
     def offsite(self, *words: str) -> subprocess.CompletedProcess[str]:
@@ -196,3 +192,21 @@ def estate_in(directory: Path, programs: Programs | None = None) -> Iterator[Est
             home.forks, home.of_cluster, home.of_devices = False, programs, programs
         home.start_cluster()
         yield Estate(home, stack)
+
+
+@contextlib.contextmanager
+def sftp_server(estate: Estate, place: Path) -> Iterator[Path]:
+    """Serve SFTP on the machine elsewhere, and yield the key for it."""
+    for name in ("host", "user"):
+        if not (place / name).exists():
+            subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", place / name], check=True)
+    Path("/run/sshd").mkdir(exist_ok=True)
+    (place / "sshd.conf").write_text(
+        f"HostKey {place}/host\nAuthorizedKeysFile {place}/user.pub\nStrictModes no\nPidFile none\n"
+        "Subsystem sftp internal-sftp\nForceCommand internal-sftp\nUsePAM yes\n"
+    )
+    words = ["/usr/sbin/sshd", "-De", "-f", f"{place}/sshd.conf"]
+    server = estate.home.start(words, f"sshd-{len(estate.home.running)}.log", estate.cloud)
+    eventually(lambda: "listening" in server.output, "the server of SFTP")
+    yield place / "user"
+    server.kill()

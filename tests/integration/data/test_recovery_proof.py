@@ -16,7 +16,7 @@ from pathlib import Path
 import docker
 import pytest
 
-from tests.integration.data.offsite import Estate, estate_in
+from tests.integration.data.offsite import Estate, estate_in, sftp_server
 from tests.integration.harness import World, eventually
 from tests.tiers.prove import BASE
 
@@ -137,24 +137,6 @@ def test_every_row_comes_back_after_the_loss_of_a_node_and_of_every_machine(
     for lost in (tmp_path / "backups", home.cluster_dir):
         shutil.rmtree(lost)
     compare(estate.follow_sheet([*DATABASES]), committed, "anew")
-
-
-@contextlib.contextmanager
-def sftp_server(estate: Estate, place: Path) -> Iterator[Path]:
-    """Serve SFTP on the machine elsewhere, and yield the key for it."""
-    for name in ("host", "user"):
-        subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", place / name], check=True)
-    Path("/run/sshd").mkdir(exist_ok=True)
-    (place / "sshd.conf").write_text(
-        f"HostKey {place}/host\nAuthorizedKeysFile {place}/user.pub\nStrictModes no\nPidFile none\n"
-        "Subsystem sftp internal-sftp\nForceCommand internal-sftp\nUsePAM yes\n"
-    )
-    server = estate.home.start(
-        ["/usr/sbin/sshd", "-De", "-f", f"{place}/sshd.conf"], "sshd.log", estate.cloud
-    )
-    eventually(lambda: "listening" in server.output, "the server of SFTP")
-    yield place / "user"
-    server.kill()
 
 
 def test_copies_over_sftp_get_past_a_power_cut_and_an_absent_server_is_one_notification(

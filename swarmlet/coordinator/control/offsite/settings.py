@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import time
+from collections.abc import Mapping
 
 from msgspec.structs import replace
 
@@ -18,7 +19,7 @@ from swarmlet.coordinator.state.offsite_copier import copier_of, copying_node
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import SetSecret, SteerWorkload
 from swarmlet.coordinator.transfers.backups import lender_of
-from swarmlet.coordinator.transfers.destinations import lenders_of, offsite_warnings
+from swarmlet.coordinator.transfers.destinations import lenders_of, offsite_warnings, refuse_missed_schedules
 from swarmlet.errors import invalid_request
 from swarmlet.model import offsite_workload
 from swarmlet.model.backups import FetchRequest
@@ -77,6 +78,7 @@ async def prepare(context: Context, request: OffsiteRequest) -> WorkloadView:
 async def turn_on(context: Context, request: OffsiteRequest) -> OffsiteView:
     """Keep the passphrase of the cluster's backup, and deploy the workload that makes the copies."""
     cluster, node = context.services.cluster, _node_for(context, request)
+    _require_host_key(request.variables)
     await _keep_passphrase(context, request.passphrase)
     earlier = cluster.whole_spec(row.workload_id) if (row := copier_of(cluster)) else None
     await deploy.deploy(
@@ -107,10 +109,18 @@ async def download(context: Context, request: DownloadRequest) -> WorkloadView:
             "start that node; if it is lost, share the host folder on another node and run  stratoswarm"
             " offsite on URL",
         )
+    _require_host_key(cluster.whole_spec(row.workload_id).env)
     before = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime(request.before))
     return await submissions.submit(
         context, offsite_workload.download_task(cluster.whole_spec(row.workload_id), request.app, before)
     )
+
+
+def _require_host_key(variables: Mapping[str, str]) -> None:
+    """Refuse to use an SFTP server whose key is not known."""
+    if offsite_workload.lacks_host_key(variables):
+        detail = "the host key of the SFTP server is not stored"
+        raise invalid_request(detail, "run  stratoswarm offsite on URL  with your recovery sheet")
 
 
 async def _remove_stranded_tasks(context: Context) -> None:
@@ -138,6 +148,7 @@ def _node_for(context: Context, request: OffsiteRequest) -> NodeRecord:
     if lacking := [word for word in ("docker", "root") if word not in node.capabilities]:
         detail = f"{node.name} has to run restic in a container, as root so that it can read the backups"
         raise invalid_request(detail, f"stratoswarm nodes grant {node.name} --allow {','.join(lacking)}")
+    refuse_missed_schedules(cluster, request, node)
     return node
 
 
