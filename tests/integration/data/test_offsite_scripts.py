@@ -75,9 +75,6 @@ def test_an_sftp_server_with_another_host_key_gets_no_copy_until_that_key_is_giv
             )
             done = estate.turn_on("--ssh-known-hosts", str(known), url=url)
             assert done.returncode == 0, done.stderr
-
-            def has_copied() -> bool:
-                home.stratoswarm("trigger", "offsite")
-                return (home.ask("/v1/offsite")["copied_ms"] or 0) > first["copied_ms"]
-
-            eventually(has_copied, "the next copy", 150)
+            eventually(
+                lambda: home.ask("/v1/offsite")["copied_ms"] > first["copied_ms"], "the next copy", 150
+            )
