@@ -103,7 +103,7 @@ function Person({ of: who, isLast, again }) {
   const remove = () => setAsking({
     text: `All tokens of ${who.name} are revoked immediately. ${last}`, yes: `Remove ${who.name}`, act: () => after(change("DELETE", path)),
   });
-  return html`<li class="panel"><h2>${who.name} <span class="quiet">${[who.kind === "robot" ? "program or screen" : "person", who.scope].filter(Boolean).join(" · ")}</span></h2>
+  return html`<li class="panel"><h2>${who.name} <span class="quiet">${[who.kind === "robot" ? "program or screen" : "person", who.scope, who.suspended && "suspended"].filter(Boolean).join(" · ")}</span></h2>
     <form class="tools" aria-label=${who.name} onSubmit=${ask}>
       <${Role} value=${role} set=${(name) => setWish({ ...wish, role: name })} />
       <${Scope} value=${scope} role=${role} set=${(label) => setWish({ ...wish, scope: label })} />
@@ -111,6 +111,7 @@ function Person({ of: who, isLast, again }) {
       <button disabled=${role === who.role && exec === who.exec && scope === (who.scope || "")}>Change the role</button>
       <button type="button" onClick=${async () => { await give(who.name, who.kind, DAYS[who.kind]); again(); }}>${who.kind === "robot" ? "Create a token" : "New invitation"}</button>
       ${who.kind === "robot" && html`<button type="button" onClick=${async () => { await give(who.name, "phone", DAYS.phone); again(); }}>New sign-in link</button>`}
+      ${who.suspended && html`<button type="button" onClick=${() => after(change("POST", `${path}/resume`))}>Resume</button>`}
       <button type="button" class="danger" onClick=${remove}>Remove ...</button></form>
     ${asking && html`<${Sure} ...${asking} close=${() => setAsking(null)} />`}
     <${Failure} why=${failure} />
