@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -42,7 +43,14 @@ def test_the_agent_takes_signed_updates_rolls_back_and_refuses_other_keys(
 
     check_node(__version__)
     pack_agent(agents, key, "90.0.0")
-    assert "pi: updated in wave 1" in update_nodes()[1], running.output
+    world.stratoswarm_ok("run", "--name", "train", "--", "sleep", "1000")
+    with ThreadPoolExecutor(1) as thread:
+        updating = thread.submit(update_nodes)
+        waits = "once its tasks have finished: train"
+        eventually(lambda: waits in world.stratoswarm("nodes", "update", "--status").stdout, "the wait", 90)
+        assert world.node("pi")["version"] == __version__
+        world.stratoswarm_ok("stop", "train")
+        assert "pi: updated in wave 1" in updating.result()[1], running.output
     check_node("90.0.0")
 
     pack_agent(agents, tmp_path / "other-key", "91.0.0")

@@ -111,7 +111,7 @@ function Person({ of: who, isLast, again }) {
       <button disabled=${role === who.role && exec === who.exec && scope === (who.scope || "")}>Change the role</button>
       <button type="button" onClick=${async () => { await give(who.name, who.kind, DAYS[who.kind]); again(); }}>${who.kind === "robot" ? "Create a token" : "New invitation"}</button>
       ${who.kind === "robot" && html`<button type="button" onClick=${async () => { await give(who.name, "phone", DAYS.phone); again(); }}>New sign-in link</button>`}
-      ${who.suspended && html`<button type="button" onClick=${() => after(change("POST", `${path}/resume`))}>Resume</button>`}
+      ${who.suspended && html`<button type="button" onClick=${() => after(change("POST", `${path}/resume`, {}))}>Resume</button>`}
       <button type="button" class="danger" onClick=${remove}>Remove ...</button></form>
     ${asking && html`<${Sure} ...${asking} close=${() => setAsking(null)} />`}
     <${Failure} why=${failure} />
