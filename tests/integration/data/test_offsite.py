@@ -135,3 +135,6 @@ def test_the_sheet_brings_an_app_back_with_its_secret_after_every_machine_is_los
         assert (photos / "cat.jpg").read_text() == "a cat"
         view = new.ask("/v1/offsite")
         assert (view["node"], view["folders"]) == ("anew", ["backups", "photos"])
+        for lost in ("box", "nas"):  # the sheet's last step
+            new.stratoswarm_ok("nodes", "rm", lost)
+        eventually(lambda: not new.ask("/v1/problems")["items"], "the last problem ending", 120)
