@@ -82,6 +82,9 @@ _TABLES = 16
 #: Seconds until the workloads of an application are planned again after its deployment was taken back.
 _AFTER_REVERT_S = 0.05
 
+#: Epochs that a workload skips after a restore of the cluster.
+_RESTORED_EPOCHS = 100
+
 
 class Plan(NamedTuple):
     """Decisions to apply together, with their reasons.
@@ -542,12 +545,14 @@ def next_epoch(record: AssignmentRecord | None, workload: WorkloadRecord, contex
     """Return the epoch of a replica's next assignment, which is above all its earlier ones.
 
     A database restored from a backup may lack the newest epochs. So a workload older than this coordinator's
-    start gets at least the cluster's age in seconds at that start: no replica moves once a second.
+    start gets at least the cluster's age in seconds at that start: no replica moves once a second. One
+    that a restore brought back gets a margin too, because its node may still run a forgotten epoch.
     """
     epoch = 1 if record is None else record.epoch + 1
     if workload.created_ms >= context.began_ms:
         return epoch
-    return max(epoch, (context.began_ms - context.founded_ms) // 1000)
+    margin = _RESTORED_EPOCHS if workload.rollout.restored else 0
+    return max(epoch, (context.began_ms - context.founded_ms) // 1000 + margin)
 
 
 def assignment_id(workload_id: str, replica: int, epoch: int) -> str:

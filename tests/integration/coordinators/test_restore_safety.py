@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 import shutil
 import subprocess
@@ -18,12 +19,13 @@ from tests.integration.internet import caddy
 
 pytestmark = pytest.mark.timeout(240)
 
-#: Notes each start in its volume, with its process id.
+#: Notes each start in its volume.
 APP = """
 app: shop
 workloads:
   db:
-    command: [sh, -c, "echo VERSION $$ >> data/starts; exec sleep 900"]
+    command: [sh, -c, "echo VERSION >> data/starts; exec sleep 900"]
+    env: {MARK: "PLACE"}
     volumes: ["data:data"]
     stop_grace: 1s
     update: {healthy_for: 0s}
@@ -51,15 +53,23 @@ class Restorable(World):
         return done.stderr
 
     def deploy(self, version: str) -> None:
-        (file := self.directory / "shop.yaml").write_text(APP.replace("VERSION", version))
+        (file := self.directory / "shop.yaml").write_text(
+            APP.replace("VERSION", version).replace("PLACE", str(self.directory))
+        )
         self.stratoswarm_ok("deploy", str(file))
 
-    def list_starts(self) -> list[list[str]]:
-        files = (self.directory / "a").glob("volumes/*/db.0.data/data/starts")
-        return [line.split() for file in files for line in file.read_text().splitlines()]
-
     def list_versions(self) -> list[str]:
-        return [version for version, _ in self.list_starts()]
+        files = (self.directory / "a").glob("volumes/*/db.0.data/data/starts")
+        return [version for file in files for version in file.read_text().split()]
+
+    def find_processes(self) -> set[Path]:
+        """Return the processes of the app, as this machine sees them."""
+        found = set()
+        for environment in Path("/proc").glob("[0-9]*/environ"):
+            with contextlib.suppress(OSError):
+                if f"MARK={self.directory}\0".encode() in environment.read_bytes():
+                    found.add(environment.parent)
+        return found
 
     def list_problems(self) -> list[str]:
         return [one["summary"] for one in self.ask("/v1/problems")["items"]]
@@ -90,7 +100,7 @@ def update_after_backup(world: Restorable):
 @pytest.mark.core
 def test_a_newer_version_runs_on_until_it_is_deployed_again(world: Restorable) -> None:
     update_after_backup(world)
-    process = Path("/proc", world.list_starts()[-1][1])
+    newer = eventually(world.find_processes, "its process")
     world.lose_and_restore()
     world.start_coordinator()
     world.await_barred()
@@ -106,11 +116,11 @@ def test_a_newer_version_runs_on_until_it_is_deployed_again(world: Restorable) -
     )
     world.await_barred()
     assert world.list_versions() == ["one", "two"]
-    assert process.exists()
+    assert world.find_processes() == newer
 
     world.deploy("two")
     eventually(lambda: world.list_versions() == ["one", "two", "two"], "the deployed version")
-    assert not process.exists()
+    assert newer.isdisjoint(world.find_processes())
     assert world.list_problems() == []
 
 
