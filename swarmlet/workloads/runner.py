@@ -366,7 +366,7 @@ class Runner:
         activity.run = run
         if run.ended.done():  # after a boot: others must not see it run, not even for a moment
             outcome = await self._outcome(activity, run)
-            await self._keep_outputs(replica, activity, run)
+            outcome = await self._keep_outputs(replica, activity, run, outcome)
             self._feed(key, ev.Adopted(attempt, run.note))
             self._exited(key, activity, outcome, attempt)
             return
@@ -386,7 +386,7 @@ class Runner:
         finally:
             for watch in watches:
                 watch.cancel()
-        await self._keep_outputs(replica, activity, run)
+        outcome = await self._keep_outputs(replica, activity, run, outcome)
         self._exited(replica.key, activity, outcome, attempt)
 
     async def _outcome(self, activity: _Activity, run: Run) -> Exit:
@@ -411,11 +411,12 @@ class Runner:
         values = [*all_env(activity.spec).values(), *passwords]
         return await asyncio.to_thread(redacted, printed, secrets, values)
 
-    async def _keep_outputs(self, replica: Replica, activity: _Activity, run: Run) -> None:
-        """Keep the outputs of an ended program before its end is reported; its log names missing ones."""
+    async def _keep_outputs(self, replica: Replica, activity: _Activity, run: Run, outcome: Exit) -> Exit:
+        """Keep the outputs of an ended program, and return its end: a failure if an output is missing."""
         if not activity.spec.outputs or replica.step or self._closing:
-            return
+            return outcome
         from swarmlet.model.outputs import missing_remark  # noqa: PLC0415 - few tasks have outputs
+        from swarmlet.workloads.results.ending import require_outputs  # noqa: PLC0415 - few tasks have outputs
 
         _stop_health_check(activity)
         if deadline := activity.timers.pop(ev.Timer.DEADLINE, None):
@@ -426,6 +427,7 @@ class Runner:
             faults = {"/": str(_known(failure))}
         for place, why in list(faults.items())[:_MOST_REMARKS]:
             self._logs.open(replica.key.assignment_id).note(missing_remark(place, why))
+        return await require_outputs(self._drivers.results(), replica.assignment, run, outcome, faults)
 
     def _exited(self, key: Key, activity: _Activity, outcome: Exit, attempt: int) -> None:
         if (reason := activity.out_of_memory) and not outcome.success:

@@ -18,6 +18,10 @@ BASE_FORMAT: Final = 21
 #: The format that added each later struct (``Name``), field (``Name.field``) and value (``Name=value``).
 #: ``tests/unit/coordinator/store/test_formats.py`` fails until this is complete.
 ADDED: Final[Mapping[str, int]] = {
+    "MarkRestored": 22,
+    "ResumePrincipal": 22,
+    "Restored": 22,
+    "Rollout.restored": 22,
     "Port.from": 22,
     "WorkloadSpec.guarded": 22,
     "WorkloadSpec.cloud_metadata": 22,

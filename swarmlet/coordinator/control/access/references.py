@@ -128,6 +128,7 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
     offsite.OffsiteRequest: {
         "folder": Class.BACKUP,
         "also": Class.FOLDER,
+        "local_only": Class.BACKUP,
         "node": Class.NODE,
         "image": Class.IMAGE,
     },

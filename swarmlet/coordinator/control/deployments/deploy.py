@@ -74,7 +74,7 @@ from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.workload_status import has_failed_update
 from swarmlet.coordinator.store.results import LostRaceError
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, History, Steer
-from swarmlet.coordinator.transfers.destinations import folder_warnings
+from swarmlet.coordinator.transfers.destinations import folder_warnings, refuse_uncopied_schedules
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.manifests.deploy_file.backups import disagreements
 from swarmlet.manifests.shared_volumes import sharing_faults
@@ -191,6 +191,7 @@ async def planned(
     for created in (diff for diff in diffs if diff.change is Change.CREATE):
         refuse_hidden_name(context, created.spec.name)
     old_pins.refuse(cluster, diffs)
+    refuse_uncopied_schedules(cluster, specs)
     refuse_offsite(context.access, (diff.spec for diff in diffs))  # also those that it would prune
     warnings += tuple(host_names.still_connected(cluster, diffs))
     warnings += tuple(host_warnings(cluster, request, diffs))
