@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
-from mirrors import mirrors
+from mirrors import DEBIAN, mirrors
 
 SNAPSHOT = "http://snapshot.debian.org/archive/debian"
 TIMEOUT_S = 60
@@ -73,7 +73,7 @@ def main(lock: Path, folder: Path, part: str = "") -> None:
     """Fetch everything ``lock`` lists, and whose name holds ``part``, into ``folder``."""
     wanted = parse(lock.read_text(encoding="ascii"))
     folder.mkdir(parents=True, exist_ok=True)
-    archives = mirrors()
+    archives = dict.fromkeys([*mirrors(), f"{DEBIAN}-security"])  # a base from debootstrap does not list it
     for digest, path in wanted.files:
         if part not in path:
             continue
