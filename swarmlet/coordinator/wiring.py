@@ -205,6 +205,8 @@ class Wiring:
             cluster, carried, config.options.bind, tasks, LocalAgent(config.directory)
         )
         self.publishing.proxies = lambda: self.members.network.state.directory.proxies
+        if group is not None:
+            self.publishing.relays = group.ear.list_hosts
         self.relay = ServiceRelay(cluster, self.members.network, self.publishing)
         handlers = {
             ConnectWant: self.relay.connect,
