@@ -13,6 +13,7 @@ from swarmlet.model.backups import (
     RestoreOptions,
     RestoreRequest,
 )
+from swarmlet.model.container_setup import EngineVolume, Hook, JoinedNetwork
 from swarmlet.model.coordinator_updates import ProgramRequest
 from swarmlet.model.coordinators import EnterRequest, LeadRequest, VoteRequest
 from swarmlet.model.membership import Availability
@@ -113,6 +114,7 @@ __all__ = [
     "DomainEdit",
     "DownloadRequest",
     "EditRequest",
+    "EngineVolume",
     "EnterRequest",
     "EventRequest",
     "ExecRequest",
@@ -128,12 +130,14 @@ __all__ = [
     "GrantRequest",
     "Granted",
     "HealthCheck",
+    "Hook",
     "HostAccess",
     "HostMount",
     "HostNamespace",
     "ImageHealth",
     "ImageRequest",
     "Isolation",
+    "JoinedNetwork",
     "Kind",
     "LabelsRequest",
     "LeadRequest",

@@ -44,9 +44,9 @@ def command(program: str, *words: str) -> set[str]:
     ("words", "most"),
     [
         (("stratoswarm", "ps"), 173),
-        (("stratoswarm", "nodes", "ls"), 175),
+        (("stratoswarm", "nodes", "ls"), 176),
         (("swarmlet", "status"), 192),
-        (("swarmlet", "health"), 159),
+        (("swarmlet", "health"), 160),
     ],
     ids=str,
 )
@@ -72,7 +72,7 @@ def test_a_coordinator_that_is_alone_loads_nothing_for_several():
 @pytest.mark.core  # the count depends on the version of Python
 def test_a_coordinator_that_is_alone_loads_few_modules():
     found = loaded("import swarmlet.coordinator.process")
-    assert len([one for one in found if not one.startswith("pattern:")]) <= 937
+    assert len([one for one in found if not one.startswith("pattern:")]) <= 946
 
 
 def test_a_coordinator_that_nobody_asks_by_kubectl_loads_nothing_for_it():

@@ -28,7 +28,7 @@ from tests.unit.coordinator.control.access.test_scopes import WORD, Lab, lab
 #: The fields that name nothing of the cluster. A field that does belongs into ``references.FIELDS``.
 PLAIN = {
     "WorkloadSpec": """kind command env replicas resources restart on_partition node_type stop_grace_s mode
-        priority parallel retries deadline_s spread_by cloud_metadata restricted
+        priority parallel retries deadline_s spread_by cloud_metadata restricted guarded
         outputs outputs_keep_s port user scratch stop_signal files health update ports pushed
         packages logs secrets volumes schedule isolation container folders backup pull pulled before
         one_off lease_s one_per_core pod domains""",
@@ -53,7 +53,7 @@ PLAIN = {
     "UpdatePolicy": "order max_unavailable canary healthy_for_s deadline_s on_failure window",
     "UpdateRequest": "order max_unavailable canary healthy_for_s deadline_s on_failure window zone",
     "Window": "hours zone",
-    "Port": "port protocol proxy_protocol",
+    "Port": "port protocol proxy_protocol visitors",
     "Pushed": "size platforms",
     "Packages": "interpreter files",
     "PackagesRequest": "abi platform files",
