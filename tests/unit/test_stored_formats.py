@@ -26,6 +26,7 @@ from swarmlet.coordinator.group.group_store import open_group
 from swarmlet.coordinator.host import api_address
 from swarmlet.coordinator.host.exit_reason import read_end
 from swarmlet.coordinator.host.own_address import OwnAddress
+from swarmlet.coordinator.host.reach import describe_reach
 from swarmlet.coordinator.host.record_file import RecordFile
 from swarmlet.coordinator.kube.records import opened
 from swarmlet.coordinator.mesh.event_recorder import EventRecording
@@ -262,6 +263,23 @@ def test_a_database_of_format_20_has_the_cause_and_the_exits_of_a_replica(tmp_pa
 
 def test_a_database_of_format_21_has_the_domain_of_the_dashboard(tmp_path: Path) -> None:
     assert restored("store-21", tmp_path).cluster.dashboard == "dash.lan"
+
+
+def test_a_database_of_format_22_has_the_clients_of_a_port_and_the_mark_of_a_restore(tmp_path: Path) -> None:
+    (web,) = restored("store-22", tmp_path).workloads
+    assert (web.spec.ports[0].visitors, web.spec.guarded, web.spec.cloud_metadata) == (
+        ("192.0.2.0/24",),
+        True,
+        True,
+    )
+    assert web.rollout.restored.version == 1
+    again = restore_backup(str(tmp_path / "backup.tar"), tmp_path / "again", lambda: b"a made-up sample")
+    assert again.manifest.names == ("cluster.example.com",)
+
+
+def test_a_coordinator_remembers_its_names_for_its_backups(tmp_path: Path) -> None:
+    shutil.copy(RELEASED / "reach-1.json", tmp_path / "reach.json")
+    assert describe_reach(tmp_path).names == ("cluster.example.com",)
 
 
 def test_a_coordinator_knows_its_last_address_after_a_restart(tmp_path: Path) -> None:

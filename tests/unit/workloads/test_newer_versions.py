@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from swarmlet.link.messages import Desired
@@ -13,6 +15,7 @@ from swarmlet.workloads.lifecycle.replica import Now
 from swarmlet.workloads.newer_versions import NewerVersions
 from tests.fakes.records import workload
 
+RELEASED = Path(__file__).parents[2] / "released"
 RESTORE = 77
 
 
@@ -58,6 +61,11 @@ OLD, NEW = assign("one", 1, in_backup=1), assign("two", 2)
 )
 def test_only_a_version_from_before_a_forgotten_one_is_barred(history, is_barred) -> None:
     assert after(*history).is_barred(history[-1]) is is_barred
+
+
+def test_the_versions_in_a_stored_journal_still_bar_the_old_one() -> None:
+    versions = NewerVersions((RELEASED / "versions-1.bin").read_bytes())
+    assert (versions.is_barred(OLD), versions.is_barred(assign("two", 1, in_backup=1))) == (True, False)
 
 
 @pytest.mark.parametrize(
