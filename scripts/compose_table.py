@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 import textwrap
+from collections.abc import Iterable
 
-from swarmlet.manifests.compose.differences import Difference
+from swarmlet.manifests.compose.differences import Difference, Effect
 from swarmlet.manifests.compose.service_keys import keys_of
 
 _HEAD = "## What differs from Docker Compose\n"
@@ -19,13 +20,21 @@ def page(text: str) -> str:
         "",
         *(_item(_marked(row.text)) for row in Difference if not keys_of(row)),
         "",
+        "`deploy` refuses each of the following, because it changes the app's data, access or results.",
+        "The error prints the `--without` option that accepts the difference:",
+        "",
+        *_table(row for row in Difference if row.effect is Effect.CHANGES),
+        "",
         "`deploy` warns once about each of the following, and names the first line that it affects:",
         "",
-        "| In the file | In Swarmlet, it |",
-        "|---|---|",
-        *(f"| {_written(row)} | {_marked(row.text)} |" for row in Difference if keys_of(row)),
+        *_table(row for row in Difference if row.effect is not Effect.CHANGES),
     ]
     return before + _HEAD + "\n".join(lines) + "\n" + "".join(rest.partition("\n## ")[1:])
+
+
+def _table(rows: Iterable[Difference]) -> list[str]:
+    lines = (f"| {_written(row)} | {_marked(row.text)} |" for row in rows if keys_of(row))
+    return ["| In the file | In Swarmlet, it |", "|---|---|", *lines]
 
 
 def _item(text: str) -> str:

@@ -1304,8 +1304,8 @@ class Code:
     )
     HOST_DATA_UNSHARED: Final = _entry(
         "SWL-641", WorkError, Exit.FAILED,
-        "{path} has files on {node}, but is not shared, so {workload} would start with an empty volume instead",
-        "nothing was started", "run  {command}  on {node} and deploy again; or, to start empty, mount a named volume instead of the path",
+        "{path} has files on {node}, but is not shared, so {workload} would start with an empty volume. Run  {command}  there and deploy again, or mount a named volume instead",
+        "nothing was started", "on {node}: {command}",
     )
     COMPOSE_HAS_DATA: Final = _entry(
         "SWL-660", UsageError, Exit.USAGE,

@@ -34,11 +34,13 @@ class Droppable(NamedTuple):
         keys: All of them.
         forbidden: Those that no owner of a device can allow.
         is_all: Whether no other fault remains.
+        services: Those of them that leave out a whole service.
     """
 
     keys: Sequence[str] = ()
     forbidden: Sequence[str] = ()
     is_all: bool = False
+    services: Sequence[str] = ()
 
 
 class Bundle(NamedTuple):

@@ -28,6 +28,7 @@ from swarmlet.model.steps import disk_scratch
 from swarmlet.model.update_policy import Order
 from swarmlet.model.workload import Kind, RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest
+from swarmlet.model.workload_rights import has_root_hook
 
 
 class FieldFault(NamedTuple):
@@ -74,8 +75,12 @@ def _host_access(request: SubmitRequest) -> Iterator[FieldFault]:
     options, hint = request.container, "remove one of them"
     if options and options.host and request.isolation is Isolation.STRICT:
         yield FieldFault("container.host", "host access cannot be combined with isolation: strict", hint)
-    if options and options.file_capabilities and (not options.net_admin or options.never_root):
-        detail = "container.file_capabilities requires net_admin, and cannot be combined with never_root"
+    if (
+        options
+        and options.file_capabilities
+        and (not (options.net_admin or has_root_hook(request)) or options.never_root)
+    ):
+        detail = "container.file_capabilities needs net_admin or a root hook, and excludes never_root"
         yield FieldFault("container.file_capabilities", detail, "remove it")
     if options and options.file_capabilities and request.isolation is Isolation.STRICT:
         yield FieldFault(

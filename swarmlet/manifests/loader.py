@@ -152,7 +152,8 @@ def _converted(project: Project, folder: Folder, without: Collection[str]) -> to
         _, invalid = parse_workloads(root)
         faults = [*converted.faults, *unread, *invalid]
         if not project.leave_out([*faults, *project.unlent], without):
-            return converted
+            warnings, refused = refusals.refuse_losses(converted.lost, without)
+            return converted._replace(lost=warnings, faults=[*converted.faults, *refused])
 
 
 def _as_privileged(project: Project, folder: Folder, faults: Collection[Fault]) -> Droppable | None:
@@ -175,7 +176,8 @@ def _droppable(project: Project, faults: Collection[Fault]) -> Droppable:
     forbidden, _ = project.refused_keys([fault for fault in faults if fault not in project.asks])
     if project.unlent:  # or a second refusal would follow
         keys, forbidden = sorted({*keys, "devices"}), forbidden and sorted({*forbidden, "devices"})
-    return Droppable(keys, forbidden, is_all)
+    services = refusals.services_among(parts_of(parts_of(project.root).get("services")), keys)
+    return Droppable(keys, forbidden, is_all, services)
 
 
 def _from_manifests(files: Files, facts: Facts, options: LoadOptions) -> Bundle:

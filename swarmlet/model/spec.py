@@ -536,6 +536,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         zone_files: The files with the node's time zone that it reads, by their paths in the container.
         post_start: Commands that run in it after each start.
         pre_stop: Commands that run in it before it gets its stop signal.
+        own_networks: Whether it reaches other applications only through the networks in its own ``names``.
     """
 
     entrypoint: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
@@ -600,6 +601,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     zone_files: ZoneFiles = msgspec.field(default_factory=dict)
     post_start: Hooks = ()
     pre_stop: Hooks = ()
+    own_networks: bool = False
 
 
 def as_hashed(packed: bytes) -> bytes:

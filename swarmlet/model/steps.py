@@ -71,7 +71,12 @@ def _as_container(spec: WorkloadSpec, step: Step) -> WorkloadSpec:
         spec = replace(spec, image=step.image, pushed=step.pushed, user=None, stop_signal=None)
         options = replace(options, directory=None, never_root=False)
     options = replace(
-        options, never_root=options.never_root or step.never_root, stdin=False, no_entrypoint=False
+        options,
+        never_root=options.never_root or step.never_root,
+        stdin=False,
+        no_entrypoint=False,
+        post_start=(),
+        pre_stop=(),
     )
     return replace(
         spec,
@@ -130,16 +135,44 @@ def login_of(spec: WorkloadSpec) -> Secret | None:
 
 
 def all_env(spec: WorkloadFields) -> dict[str, str]:
-    """Return the variables of a workload and of its steps, the latter as ``STEP=NAME``: no name has a =."""
+    """Return the variables of a workload and of its steps, the latter as ``STEP=NAME``: no name has a =.
+
+    The variables of its hooks and the options of its network shares are as private, and count too.
+    """
     of_steps = {f"{step.name}={name}": text for step in steps_of(spec) for name, text in step.env.items()}
-    return spec.env | of_steps
+    return spec.env | of_steps | _read_private(spec.container) if spec.container else spec.env | of_steps
+
+
+def _read_private(options: ContainerOptions) -> dict[str, str]:
+    """Return the private values of a container as ``FIELD:NUMBER=NAME``: no step has a colon in its name."""
+    hooks = enumerate((*options.post_start, *options.pre_stop))
+    volumes = enumerate(options.host.volumes if options.host else ())
+    return {
+        **{f"hook:{number}={name}": text for number, hook in hooks for name, text in hook.env.items()},
+        **{f"volume:{number}=options": volume.options for number, volume in volumes if volume.options},
+    }
+
+
+def _write_private(options: ContainerOptions, parts: Mapping[str, dict[str, str]]) -> ContainerOptions:
+    """Return the options of a container with other private values, which are grouped by ``FIELD:NUMBER``."""
+    every, first = enumerate((*options.post_start, *options.pre_stop)), len(options.post_start)
+    hooks = tuple(replace(hook, env=parts.get(f"hook:{number}", {})) for number, hook in every)
+    volumes = tuple(
+        replace(volume, options=parts.get(f"volume:{number}", {}).get("options", ""))
+        for number, volume in enumerate(options.host.volumes if options.host else ())
+    )
+    host = options.host and replace(options.host, volumes=volumes)
+    return replace(options, post_start=hooks[:first], pre_stop=hooks[first:], host=host)
 
 
 def with_env(spec: WorkloadSpec, env: Mapping[str, str]) -> WorkloadSpec:
     """Return a specification with these variables in place of its own, named as by :func:`all_env`."""
     parts: dict[str, dict[str, str]] = {}
+    options = spec.container
+    has_private = options and (options.post_start or options.pre_stop or options.host)
     for key, text in env.items():
-        step, _, name = key.rpartition("=") if spec.before else ("", "", key)
+        step, _, name = key.partition("=") if (spec.before or has_private) and "=" in key else ("", "", key)
         parts.setdefault(step, {})[name] = text
     steps = tuple(replace(step, env=parts.get(step.name, {})) for step in steps_of(spec))
-    return replace(spec, env=parts.get("", {}), before=steps or spec.before)
+    container = _write_private(options, parts) if options and has_private else options
+    return replace(spec, env=parts.get("", {}), before=steps or spec.before, container=container)

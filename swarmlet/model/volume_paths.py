@@ -51,6 +51,7 @@ def declared_volumes(spec: WorkloadSpec, paths: Iterable[str]) -> tuple[Volume, 
     mounted.update(file.path for file in spec.files if file.access)
     if host := host_access(spec):
         mounted.update(mount.path for mount in host.mounts)
+        mounted.update(volume.path for volume in host.volumes)
     names = {volume.name for volume in spec.volumes if not volume.of}
     volumes = []
     for path in sorted({*map(from_root, paths)} - {*map(from_root, mounted)}):

@@ -115,6 +115,15 @@ def key_of(spec: WorkloadSpec, replica: int, volume: Volume) -> Key:
     return spec.name, 0 if spec.mode is Mode.DAEMON else replica, volume.name
 
 
+def describe_other_kind(spec: WorkloadSpec, volume: str) -> tuple[str, str]:
+    """Return why a workload cannot have a volume of the other kind of workload, and the way on."""
+    was, becomes = ("process", "container") if spec.kind.needs_engine else ("container", "process")
+    return (
+        f"the volume {volume} holds the data of a {was}, and {spec.own_name} would not see it as a {becomes}",
+        f"keep the workload a {was}; or, to start with an empty volume, give the volume another name",
+    )
+
+
 def owners(spec: WorkloadSpec, replica: int) -> frozenset[tuple[str, int]]:
     """Return the workloads and replicas that own the volumes of a replica."""
     return frozenset(key_of(spec, replica, volume)[:2] for volume in spec.volumes)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from asyncio import Future
 from collections.abc import Awaitable, Callable, Collection, Hashable, Mapping, Sequence
+from types import MappingProxyType
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 import msgspec
@@ -104,6 +105,7 @@ class Job(NamedTuple):
         uid: The user, and group, that a process runs as; ``None`` for the agent's own.
         declared: The paths of volumes that the image of a container declares, and the node keeps.
         step: The number of the step whose specification ``assignment`` has; 0 for the workload's program.
+        earlier: The labels of the ended container that starts again; empty for a new container.
     """
 
     assignment: Assignment
@@ -111,6 +113,7 @@ class Job(NamedTuple):
     uid: int | None = None
     declared: tuple[str, ...] = ()
     step: int = 0
+    earlier: Mapping[str, str] = MappingProxyType({})
 
 
 class Measure(NamedTuple):

@@ -13,7 +13,7 @@ from typing import NamedTuple, Self
 
 import docker
 
-from swarmlet.workloads.containers.identity import LABEL_ASSIGNMENT, LABEL_CLUSTER, LABEL_NODE
+from swarmlet.workloads.containers.identity import LABEL_CLUSTER, LABEL_NODE, read_found
 
 
 class Place(NamedTuple):
@@ -92,8 +92,7 @@ class Observer(threading.Thread):
             found[place].add(pid)
         for one in self._engine.containers(filters={"label": self._label}) if self._engine else ():
             if frozen or one["State"] != "paused":
-                labels = one["Labels"]
-                found[Place(labels[LABEL_NODE], labels[LABEL_ASSIGNMENT])].add(one["Id"])
+                found[Place(one["Labels"][LABEL_NODE], read_found(one).assignment_id)].add(one["Id"])
         return {place: frozenset(ids) for place, ids in found.items()}
 
     def run(self) -> None:

@@ -44,7 +44,6 @@ TOLD_BY_MANUAL = {
     "Env.OF_IMAGE": (Difference.VARIABLES, "unkept"),
     "Tmpfs": (Difference.SCRATCH, "texts numbers extended"),
     "Env.DOUBLE": (Difference.VARIABLES, "lists"),
-    "Env.DOLLAR": (Difference.DOLLAR, "texts lists"),
 }
 #: The key whose warning tells that a trait differs, unless both have one name.
 KEY_OF = {

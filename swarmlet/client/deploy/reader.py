@@ -146,7 +146,7 @@ def _next_step(given: Given, options: DeployOptions, bundle: Bundle) -> str:
         command = _command(given, options._replace(privileged=True), rest.forbidden)
         way = (
             "to give the app this access, which amounts to root on its node, run  swarmlet privileged on  "
-            f"there (if you have not already), and then  {command}"
+            f"there (if you have not already), and then  {command}{_name_removed(rest)}"
         )
         way = way if rest.is_all else f"fix the other errors; {way}"
         return (
@@ -163,7 +163,7 @@ def _next_step(given: Given, options: DeployOptions, bundle: Bundle) -> str:
 
 
 def _leaving_out(given: Given, options: DeployOptions, droppable: Droppable) -> str:
-    keys, forbidden, is_all = droppable
+    keys, forbidden, is_all, _ = droppable
     all_out = _command(given, options, keys)
     way = f"{all_out}  deploys without the refused settings"
     if not forbidden:
@@ -177,7 +177,16 @@ def _leaving_out(given: Given, options: DeployOptions, droppable: Droppable) -> 
             f"{some_out}  once an administrator has granted the permission. To deploy without any of the "
             f"refused settings:  {all_out}"
         )
+    way += _name_removed(droppable)
     return way if is_all else f"fix the other errors, then  {way}"
+
+
+def _name_removed(droppable: Droppable) -> str:
+    """Return the words that follow a command which leaves out whole services; nothing for any other."""
+    noun = "services" if droppable.services[1:] else "service"
+    return (
+        f"  (this leaves out the whole {noun} {', '.join(droppable.services)})" if droppable.services else ""
+    )
 
 
 def _command(given: Given, options: DeployOptions, without: Iterable[str]) -> str:

@@ -23,7 +23,7 @@ SHORTEST: Final = 4
 _ANYWHERE: Final = 6
 #: The fields with words of commands and checks, and those that lead to them.
 _WORDS: Final = ("command", "entrypoint", "http", "service")
-_PARTS: Final = ("container", "health", "ready", "before", "backup")
+_PARTS: Final = ("container", "health", "ready", "before", "backup", "post_start", "pre_stop")
 #: No command that runs has a zero byte. The scheduler tells a path from a program's name by its slashes, so a
 #: mark begins with a slash, or has one, if its value does.
 _MARK: Final = re.compile(r"(?:/\0\^|\0[/=])([^\0]+)\0")

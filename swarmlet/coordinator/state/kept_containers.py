@@ -5,7 +5,6 @@ from __future__ import annotations
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.spec import Isolation, Mode
-from swarmlet.model.states import TERMINAL
 from swarmlet.model.steps import disk_scratch
 from swarmlet.model.workload import OnPartition, WorkloadSpec, for_node
 
@@ -24,7 +23,7 @@ def hands_over(cluster: ClusterState, record: AssignmentRecord) -> bool:
     """Return whether a replica stops only to make way for a version that runs the same, as at a restart."""
     row = cluster.workloads[record.workload_id]
     is_restart = not row.stopping and row.version != record.version and record.replica in row.numbers
-    if not is_restart or record.state in TERMINAL or not keeps_container(row.spec):
+    if not is_restart or not keeps_container(row.spec):
         return False
     # A singleton's epoch is a fencing token, and the variables of a container cannot change.
     return row.spec.on_partition is OnPartition.KEEP and cluster.sent_spec(record) == for_node(

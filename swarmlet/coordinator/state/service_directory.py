@@ -192,6 +192,8 @@ class ServiceDirectory:
     def found_by(self, caller: WorkloadRecord) -> Mapping[str, Target]:
         """Return the targets of its application that one workload may reach."""
         targets, own = self.reach_of(app_of(caller.spec)).targets, self._scopes_of(caller)
+        if joined := _list_joined(caller.spec):
+            targets = {key: one for key, one in targets.items() if _shares_network(caller.spec, joined, one)}
         if not own:
             return targets
         return {key: one for key, one in targets.items() if all(own <= seen for seen in self._borders(one))}
@@ -201,7 +203,7 @@ class ServiceDirectory:
         return {key for target in self.found_by(caller).values() for key in target.workload_ids}
 
     def barred(self, caller: WorkloadRecord) -> list[str]:
-        """Return the other routes of its application: somebody who may enter it does not see those."""
+        """Return the routes of its application outside its networks, or hidden from one who may enter it."""
         return sorted(self.reach_of(app_of(caller.spec)).targets.keys() - self.found_by(caller).keys())
 
     def _reach(self, app: str) -> Reach:
@@ -275,6 +277,25 @@ class ServiceDirectory:
             scopes = (scope for scope in self._scopes if has_workload(scope, row.spec))
             self._scopes_by_id[row.workload_id] = frozenset(scopes)
         return self._scopes_by_id[row.workload_id]
+
+
+def _list_joined(spec: WorkloadSpec) -> set[str]:
+    """Return the networks that a workload has chosen in its application; none if it has not chosen."""
+    together = spec.one_off.together if spec.one_off else spec.together
+    joined = {network.name for network in together.networks} if together else set()
+    return joined or ({""} if spec.container and spec.container.own_networks else set())
+
+
+def _shares_network(caller: WorkloadSpec, joined: Collection[str], target: Target) -> bool:
+    """Return whether a target is in a network of a caller, whose networks in its app are ``joined``."""
+    if "" not in joined:  # only that network has service addresses
+        return False
+    other = target.row.spec
+    if other.app == app_of(caller):
+        return not (_list_joined(other) or {""}).isdisjoint(joined)
+    shared = {"", *(network for network, _ in shared_names(caller))}
+    # A one-off task has no names, and its service has chosen the network for other apps.
+    return bool(caller.one_off) or any(network in shared for network, _ in shared_names(other))
 
 
 def _told(target: Target, name: str) -> str:

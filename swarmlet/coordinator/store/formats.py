@@ -35,6 +35,7 @@ ADDED: Final[Mapping[str, int]] = {
     "ContainerOptions.zone_files": 22,
     "ContainerOptions.post_start": 22,
     "ContainerOptions.pre_stop": 22,
+    "ContainerOptions.own_networks": 22,
     "HostAccess.volumes": 22,
     "HostAccess.hooks": 22,
     "HostAccess.confined": 22,

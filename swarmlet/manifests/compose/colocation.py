@@ -7,7 +7,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from swarmlet.manifests.compose.built_values import build_value
 from swarmlet.manifests.compose.differences import Difference
+from swarmlet.manifests.compose.network_plan import find_clashes, is_partly_shared, plan_networks
 from swarmlet.manifests.compose.service import Service
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import parts_of, text_of
@@ -21,7 +23,7 @@ _TOO_MANY_NAMES: Final = (
 
 
 def is_spread(top: Mapping[str, Value], lost: list[Fault]) -> bool:
-    """Return whether the services spread over nodes; ``lost`` gets what becomes of their networks."""
+    """Return whether the services spread over nodes; ``lost`` gets what that means for their names."""
     choice = top.get("x-together")
     if choice is not None and text_of(choice).lower() == "false":
         text = (
@@ -30,14 +32,11 @@ def is_spread(top: Mapping[str, Value], lost: list[Fault]) -> bool:
         )
         lost.append(choice.fault(text))
         return True
-    networks = [value for name, value in parts_of(top.get("networks")).items() if name != "default"]
-    if len(networks) > 1:
-        lost.append(Difference.ONE_NETWORK.at(networks[0]))
     return False
 
 
 def unordered(services: Mapping[str, Service]) -> Iterator[Fault]:
-    """Yield what is lost of the order of services on several nodes."""
+    """Yield what is lost of the order and the networks of services on several nodes."""
     for service in services.values():
         for place in service.after.values():
             if text_of(place) != "started":
@@ -46,7 +45,18 @@ def unordered(services: Mapping[str, Service]) -> Iterator[Fault]:
                     "are reachable"
                 )
         if service.network_of is not None:
-            yield service.network_of.fault("is ignored: services on different nodes cannot share a network")
+            yield Difference.SPREAD_VPN.at(service.network_of)
+    lost = list[Fault]()
+    if planned := plan_networks({name: service.joined for name, service in services.items()}, lost):
+        yield _lose_networks(planned)
+    yield from lost
+
+
+def _lose_networks(planned: Mapping[str, list[Value]]) -> Fault:
+    """Return the notice that the services do not get the networks which were planned for them."""
+    places = [place for joined in planned.values() for place in joined]
+    place = next((one for one in places if ".networks" in one.path), places[0])
+    return Difference.ONE_NETWORK.at(place, key="networks")
 
 
 def connected(
@@ -74,8 +84,17 @@ def connected(
     )
     faults += _unreachable(services)
     _follow_links(services, workloads)
+    members = {name: service.joined for name, service in services.items()}
+    lost = next((service.lost for service in services.values()), [])
+    planned = plan_networks(members, lost)
+    faults += find_clashes(members, workloads)
+    if any(_is_daemon(workloads[name]) for name in planned):
+        lost.append(_lose_networks(planned))
+        planned = {}
     return {
-        name: workload if _is_daemon(workload) else _placed(workload, (name, *names[name]), services[name])
+        name: workload
+        if _is_daemon(workload)
+        else _placed(workload, (name, *names[name]), services[name], planned.get(name, []))
         for name, workload in workloads.items()
     }
 
@@ -91,7 +110,11 @@ def _further_names(services: Mapping[str, Service]) -> Mapping[str, Mapping[str,
 def with_names(workloads: Mapping[str, Value], services: Mapping[str, Service], app: str) -> dict[str, Value]:
     """Return workloads with the ``names`` by which other nodes and other applications find them."""
     further, named = _further_names(services), dict(workloads)
-    for name, workload in workloads.items():
+    if is_partly_shared({name: service.joined for name, service in services.items()}):
+        named = {
+            name: _keep_in_networks(one) if services[name].joined else one for name, one in named.items()
+        }
+    for name, workload in dict(named).items():
         fields = parts_of(workload)
         is_found = "together" not in fields and text_of(fields.get("network")) != "none"
         names = [one for one in (name, *further[name]) if is_found and one != to_node_name(name)]
@@ -131,11 +154,19 @@ def _share_network(
     service.after.setdefault(other, place._replace(content="started"))
 
 
-def _placed(workload: Value, names: tuple[str, ...], service: Service) -> Value:
+def _keep_in_networks(workload: Value) -> Value:
+    """Return a workload that reaches other applications only through its own networks."""
+    container = {**parts_of(parts_of(workload).get("container")), "own_networks": True}
+    return build_value(workload, {**parts_of(workload), "container": container})
+
+
+def _placed(workload: Value, names: tuple[str, ...], service: Service, networks: list[Value]) -> Value:
     listed = [workload._replace(content=name, quoted=True) for name in dict.fromkeys(names)][
         :MOST_LOCAL_NAMES
     ]
     together = {"names": workload._replace(content=listed)}
+    if networks:
+        together["networks"] = workload._replace(content=networks)
     if service.after:
         together["after"] = workload._replace(content=dict(service.after))
     if service.restart_with:

@@ -11,7 +11,7 @@ from swarmlet.manifests.document import Value
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.devices import ASKED
 
-#: What the container may do with a device, behind its paths: work may read and write.
+#: What the container may do with a device, behind its paths.
 _RIGHTS: Final = r":[rwm]{1,3}\Z"
 
 

@@ -1,6 +1,6 @@
 """The table of what runs otherwise than under Docker Compose. Pure.
 
-``deploy`` warns from it, ``make docs`` writes it into ``docs/guides/compose.md``, and
+``deploy`` warns or refuses from it, ``make docs`` writes it into ``docs/guides/compose.md``, and
 ``tests/integration/compose/test_compose_oracle.py`` fails on a difference that is not in it.
 """
 
@@ -16,244 +16,318 @@ _NOT: Final = "is ignored: "
 _ENDLESS: Final = "a service is restarted no matter how often it fails"
 
 
+class Effect(enum.Enum):
+    """What a difference means for an app."""
+
+    HARMLESS = enum.auto()  # deploy warns
+    CHANGES = enum.auto()  # other data, access or results: deploy refuses, unless --without names the key
+    KNOWN_EXCEPTION = enum.auto()  # as CHANGES, but deploy still only warns
+
+
+_HARMLESS, _CHANGES, _EXCEPTION = Effect
+
+
+class Loss(Fault):
+    """A notice from the table; ``--without`` accepts it by ``key``, or else by the key that has it."""
+
+    row: Difference
+    key: str
+
+    def refuse(self, key: str) -> Loss:
+        """Return the notice as a fault that ``--without`` with a key turns back into a warning."""
+        is_ignored = self.text.startswith(_NOT)
+        text = f"cannot be applied: {self.text.removeprefix(_NOT)}" if is_ignored else f"this {self.text}"
+        fault = Loss(self.line, self.path, text)
+        fault.row, fault.key = self.row, key
+        return fault
+
+
 @enum.unique
 class Difference(enum.Enum):
     """One row. Two spaces set off what a user types.
 
     Attributes:
+        effect: What it means for an app.
         keys: The keys that it is about, besides those whose row in ``service_keys.py`` names it. Without any
             key it holds for every service, and only the manual mentions it.
         case: The values of those keys that it is about; empty for all.
         text: What happens here, and the way out; ``{}`` stands for a part of the value.
     """
 
-    def __init__(self, keys: str, case: str, text: str) -> None:
-        self.keys, self.case, self.text = tuple(keys.split()), case, text
+    def __init__(self, effect: Effect, keys: str, case: str, text: str) -> None:
+        self.effect, self.keys, self.case, self.text = effect, tuple(keys.split()), case, text
 
-    def at(self, value: Value, part: str = "") -> Fault:
-        """Return the warning about a value."""
-        return value.fault(self.text.replace("{}", part))
+    def at(self, value: Value, part: str = "", *, key: str = "") -> Loss:
+        """Return the notice about a value; ``key`` accepts it, by default the service's key that has it."""
+        loss = Loss(*value.fault(self.text.replace("{}", part)))
+        loss.row, loss.key = self, key
+        return loss
 
     # fmt: off
     # ---- every service
 
-    CLIENTS = "", "", (
+    CLIENTS = _HARMLESS, "", "", (
         "Clients of a published port all appear to come from one internal address. A service sees their real"
         " addresses only over TCP and IPv4, on a node with the  ports  permission, which the node of"
         "  stratoswarm up  has"
     )
-    FIREWALL = "", "", (
+    FIREWALL = _HARMLESS, "", "", (
         "Published ports obey the machine's firewall, unlike those of Docker;  swarmlet doctor  reports"
         " blocked ports"
     )
-    OWN_FILES = "", "", (
-        "Files written outside volumes are lost whenever the container restarts, including after a crash"
+    OWN_FILES = _HARMLESS, "", "", (
+        "A container keeps the files outside its volumes across a crash,  stratoswarm restart  and a reboot. "
+        "It loses them when it changes or moves, and when it stays down, as after  stratoswarm stop"
     )
-    SETUID = "", "", (
+    HOOKS = _HARMLESS, "", "", (
+        "A  post_start  hook runs after every start, also after a crash, and stops the container if it "
+        "fails. A container still stops if its  pre_stop  hooks fail or take more than 5 minutes"
+    )
+    SETUID = _EXCEPTION, "", "", (
         "No program can gain privileges through  sudo  or setuid, unless its service is privileged or has "
         "NET_RAW. Because of this, pgAdmin listens on 8080 instead of 80: add  PGADMIN_LISTEN_PORT=80  to "
         "its variables"
     )
-    CAPABILITIES = "", "", (
+    CAPABILITIES = _EXCEPTION, "", "", (
         "Root lacks AUDIT_WRITE, FSETID, MKNOD, NET_RAW and SETPCAP. The  ping  command uses the kernel's"
         " ping sockets (with a rootless Podman only for root); BusyBox's ping, and a ping with file"
         " capabilities, need  cap_add: [NET_RAW]  which adds NET_ADMIN too"
     )
-    MEMORY = "", "", (
+    MEMORY = _HARMLESS, "", "", (
         "A memory limit includes swap, and is rounded up to megabytes. When memory runs out, the kernel"
         " kills containers before other programs"
     )
-    PROCESSES = "", "", (
+    PROCESSES = _HARMLESS, "", "", (
         "A container can have at most 4096 processes and threads or, with  pids_limit,  at most a quarter "
         "of the node's limit"
     )
-    OUTPUT = "", "", "The node keeps logs for  stratoswarm logs  and ignores  logging.options"
-    NOTES = "", "", (
+    OUTPUT = _HARMLESS, "", "", "The node keeps logs for  stratoswarm logs  and ignores  logging.options"
+    NOTES = _HARMLESS, "", "", (
         "Swarmlet sets the names and labels of containers, and ignores  labels  and  annotations  from the"
         " file. Host names with a network suffix do not resolve, such as  db.shop_default"
     )
-    VARIABLES = "", "", (
+    VARIABLES = _HARMLESS, "", "", (
         "Containers get extra variables that begin with  SWARM_  as well. A variable without a value does "
         "not unset a variable of the image, and values in an  env_file  cannot refer to the service's  "
         "environment"
     )
-    SCRATCH = "", "", (
+    SCRATCH = _HARMLESS, "", "", (
         "A  tmpfs  without a size holds 64 MB, and programs can run from it. Even with  read_only,  every "
         "user can write to  /run  and  /tmp"
     )
-    OWNERS = "", "", "A new volume and a  tmpfs  belong to the service's  user,  not to root as in Compose"
-    SECRETS = "", "", (
+    OWNERS = _HARMLESS, "", "", (
+        "A new volume and a  tmpfs  belong to the service's  user,  not to root as in Compose"
+    )
+    SECRETS = _HARMLESS, "", "", (
         "A secret file belongs to the container's user and is read-only. A config file has mode 644, or 755 "
         "if its mode is executable"
     )
-    RETURNS = "", "", (
+    RETURNS = _HARMLESS, "", "", (
         "A service without a  restart  policy still restarts after a reboot, and after it is killed by a "
         "signal"
     )
 
     # ---- how it starts
 
-    SHELL_SIGN = "command entrypoint", "as one string with a shell operator", (
+    SHELL_SIGN = _HARMLESS, "command entrypoint", "as one string with a shell operator", (
         "is cut off before {}, as in Docker Compose, because the command does not run in a shell. To use a "
         "shell, write  sh -c '...'"
     )
-    SOCKET_LABELS = "volumes", "with the engine's socket, beside services with labels", (
-        "lists containers without the  labels  from this file, so Traefik or Homepage cannot discover "
-        "services by label"
+    SOCKET_LABELS = _CHANGES, "labels", "in a file that mounts the engine's socket", _NOT + (
+        "containers get neither the labels of this file nor those of Docker Compose, so a program such as "
+        "Homepage or Ofelia cannot find them by label"
     )
-    SECCOMP_FILE = "security_opt", "with a file for seccomp, in a privileged service", _NOT + (
-        "the container engine's default seccomp profile applies. To turn seccomp off, write  "
-        "seccomp:unconfined"
+    SECCOMP_FILE = _CHANGES, "security_opt", "with a file for seccomp", _NOT + (
+        "the container engine's default seccomp profile applies"
     )
-    PULL_POLICY = "pull_policy", "with another value", (
+    UNKNOWN = _CHANGES, "network_mode", "with the name of a network", (
+        _NOT + "Swarmlet has no equivalent of this setting"
+    )
+    DETAIL = _HARMLESS, "deploy healthcheck", "with another key", "is ignored"
+    PULL_POLICY = _HARMLESS, "pull_policy", "with another value", (
         _NOT + "the supported values are always, daily, weekly, every_12h, missing, never and build"
     )
-    REFRESH = "", "", _NOT + "to pull images regularly, write  pull_policy: every_12h"
-    HOOKS = "", "", _NOT + (
-        "this hook is not supported, so its commands do not run. Move them to  pre_start  or to the "
-        "service's command"
-    )
-    PLUGINS = "", "", (
+    REFRESH = _HARMLESS, "", "", _NOT + "to pull images regularly, write  pull_policy: every_12h"
+    PLUGINS = _CHANGES, "", "", (
         _NOT + "this Docker feature is not supported. Add what the service needs as a separate service"
     )
-    GRACE = "stop_grace_period", "above 10m", _NOT + (
+    GRACE = _CHANGES, "stop_grace_period", "above 10m", _NOT + (
         "the maximum is 10 minutes, after which a stopping service is killed"
     )
-    TERMINAL = "tty", "", (
+    TERMINAL = _HARMLESS, "tty", "", (
         "keeps standard input open, but allocates no terminal: a program may buffer its output, or print no"
         " colours"
     )
-    TEMPLATE = "hostname template_driver", "with a template", _NOT + "Swarm templates are not expanded"
-    VARIABLE_TEMPLATE = "environment", "with a template", (
+    TEMPLATE = _CHANGES, "hostname template_driver", "with a template", (
+        _NOT + "Swarm templates are not expanded"
+    )
+    VARIABLE_TEMPLATE = _CHANGES, "environment", "with a template", (
         "contains a Docker Swarm template, which is not expanded; use $SWARM_NODE_NAME or $SWARM_INDEX "
         "instead"
     )
-    DOLLAR = ".env env_file", "with a backslash before a dollar sign", (
-        "has  \\$  in its value. Docker Compose reads that as a literal dollar sign, but Swarmlet expands the"
-        " variable after it. For a literal dollar sign, put the value in single quotes"
-    )
-    LOG_DRIVER = "logging.driver", "with an external destination", (
+    LOG_DRIVER = _CHANGES, "logging.driver", "with an external destination", (
         _NOT + "the service's logs are available only through  stratoswarm logs"
     )
-    PROXY_LABELS = "labels", "for Traefik or Caddy that define no HTTP route", _NOT + (
+    NO_LOG = _HARMLESS, "logging.driver", "none", _NOT + "the node keeps the last lines for  stratoswarm logs"
+    PROXY_LABELS = _HARMLESS, "labels", "for Traefik or Caddy that define no HTTP route", _NOT + (
         "a proxy cannot discover the service by these labels. Add  x-domain  for HTTP, or  ports  for other "
         "protocols"
     )
-    NO_DOMAIN = "labels environment", "with a route that cannot become a domain", (
+    NO_DOMAIN = _HARMLESS, "labels environment", "with a route that cannot become a domain", (
         "does not create a domain for {}. To serve that route, add  x-domain"
     )
-    SHORTER_GUARD = "labels", "with a list of addresses for a path", (
+    SHORTER_GUARD = _CHANGES, "labels", "with a list of addresses for a path", (
         "restricts access only to this path and the paths below it. A path that merely starts the same, "
         "such as  /admin.php  for  /admin,  stays open: to protect it, list it in  x-domain"
     )
-    PROXY = "image", "of a proxy with the engine's socket, in a file with domains", (
+    PROXY = _HARMLESS, "image", "of a proxy with the engine's socket, in a file with domains", (
         "is not deployed, and its ports and settings are ignored: the cluster's built-in proxy serves the "
         "domains of this file"
     )
-    QUICK_CHECK = "healthcheck.interval", "below a second", _NOT + (
+    QUICK_CHECK = _HARMLESS, "healthcheck.interval", "below a second", _NOT + (
         "the shortest interval is one second, so the health check runs once a second"
     )
-    RESTART_LIMIT = "restart", "with a number", f"does not limit the number of restarts: {_ENDLESS}"
-    ATTEMPTS = "max_attempts", "", _NOT + _ENDLESS
-    DELAY = "restart_policy.delay", "above 10 s", (
+    RESTART_LIMIT = _HARMLESS, "restart", "with a number", (
+        f"does not limit the number of restarts: {_ENDLESS}"
+    )
+    ATTEMPTS = _HARMLESS, "max_attempts", "", _NOT + _ENDLESS
+    DELAY = _HARMLESS, "restart_policy.delay", "above 10 s", (
         _NOT + "the delay between restarts starts at one second, and grows"
     )
 
     # ---- rights
 
-    RARE_CAPABILITY = "cap_add", "with AUDIT_WRITE, FSETID, MKNOD, SETPCAP or SYS_NICE", (
+    RARE_CAPABILITY = _EXCEPTION, "cap_add", "with AUDIT_WRITE, FSETID, MKNOD, SETPCAP or SYS_NICE", (
         _NOT + "this capability is not available to containers. Most programs run without it"
     )
-    MODULES = "cap_add", "with SYS_MODULE", _NOT + (
+    MODULES = _EXCEPTION, "cap_add", "with SYS_MODULE", _NOT + (
         "containers cannot load kernel modules. If a module is missing, run  modprobe  on the node"
     )
-    CLOCK = "cap_add", "with SYS_TIME", _NOT + "containers cannot set the clock; the node keeps its own time"
-    PING = "command entrypoint healthcheck image", "with ping, or a known monitor", (
+    CLOCK = _EXCEPTION, "cap_add", "with SYS_TIME", (
+        _NOT + "containers cannot set the clock; the node keeps its own time"
+    )
+    PING = _EXCEPTION, "command entrypoint healthcheck image", "with ping, or a known monitor", (
         "may use a  ping  that needs raw sockets: if ping fails with a permission error, add  cap_add: "
         "[NET_RAW]"
     )
-    SANDBOX = "security_opt", "", (
-        _NOT + "all workloads run in the same sandbox, which cannot be changed. Most programs work in it"
+    SANDBOX = _CHANGES, "", "", _NOT + (
+        "all containers run with the engine's default runtime. For an NVIDIA GPU, write  gpus: 1"
     )
-    NAMESPACES = "cgroup ipc pid userns_mode uts", "", _NOT + (
+    NAMESPACES = _HARMLESS, "cgroup ipc", "private or shareable", _NOT + (
         "each container uses the container engine's default for this namespace"
     )
-    GROUPS = "", "", _NOT + (
-        "the container is added only to the groups that own its devices. To use another group, write  user: "
-        "UID:GID"
+    OTHER_NAMESPACE = _CHANGES, "ipc pid userns_mode uts", "with another value", _NOT + (
+        "this mode is not supported, so the container has the engine's default for this namespace"
     )
-    DEVICE_RIGHTS = "devices", "if read-only", (
-        "is not read-only: devices are always mounted for reading and writing"
-    )
-    CONFIG_OWNER = "configs", "with an owner or a private mode", (
-        _NOT + "the file belongs to root, and every user of the container can read it"
-    )
-    SECRET_OWNER = "secrets", "with an owner or a mode", (
+    SECRET_OWNER = _HARMLESS, "secrets", "with an owner or a public mode", (
         _NOT + "the secret file is always readable by the container's program, and read-only"
     )
-    SCRATCH_OPTIONS = "tmpfs", "with options", "is mounted without the options {}: " + OPEN_SCRATCH
+    SECRET_MODE = _CHANGES, "secrets", "with a private mode", (
+        _NOT + "every user of the container can read the secret"
+    )
+    SCRATCH_OPTIONS = _CHANGES, "tmpfs", "with options", "is mounted without the options {}: " + OPEN_SCRATCH
+
+    # ---- data
+
+    EXTERNAL_VOLUME = _CHANGES, "volumes.external", "without --privileged", (
+        "starts as an empty volume. To copy its data from Docker Compose, deploy with  --adopt;  to mount "
+        "the node's volume of that name, deploy with  --privileged"
+    )
+    SHARE = _CHANGES, "volumes.driver_opts", "with a network share, without --privileged", (
+        "becomes a local volume without the files of {}. To mount those, deploy with  --privileged"
+    )
+    HIDDEN_BY_SHARE = _CHANGES, "volumes.driver_opts", "for a volume that already has local data", (
+        "stays a local volume, because {} would hide its data. To mount that, rename the volume"
+    )
+    VOLUME_DRIVER = _CHANGES, "volumes.driver volumes.driver_opts", "with a plugin or other options", _NOT + (
+        "the data is in a local volume. To use a plugin, create the volume on the node and mark it  external"
+    )
+    NESTED = _CHANGES, "volumes", "with a path inside another mount that is read-only or has data", (
+        "is stored separately from {}, so the services do not see each other's files. To share them, mount "
+        "the outer folder in both services"
+    )
+    PLAIN_FILE = _CHANGES, "volumes", "with a writable file, on several nodes or with start-first", (
+        "does not keep changes that the app writes, because {}. Add  :ro  if the app only reads the file; "
+        "otherwise put the file in a volume"
+    )
 
     # ---- limits
 
-    PROCESSORS = (
-        "", "",
-        _NOT + "services share all CPUs equally. To limit a service, write  cpus: 0.5",
+    PROCESSORS = _HARMLESS, "", "", (
+        _NOT + "services share all CPUs equally. To limit a service, write  cpus: 0.5"
     )
-    RESERVES = "reservations.cpus reservations.memory", "", (
+    RESERVES = _HARMLESS, "reservations.cpus reservations.memory", "", (
         "is ignored without a warning: a node reserves the amounts in  mem_limit  and  cpus"
     )
-    SWAP = "", "", (
+    SWAP = _HARMLESS, "", "", (
         _NOT + "a service is killed when its memory and swap together exceed  mem_limit"
     )
-    DISKS = "", "", _NOT + (
+    DISKS = _HARMLESS, "", "", _NOT + (
         "these limits are not supported, so the service runs without them"
     )
-    ULIMITS = "ulimits", "with another limit", _NOT + (
+    ULIMITS = _HARMLESS, "ulimits", "with another limit", _NOT + (
         "the supported limits are core, fsize, memlock, nofile, nproc and stack"
     )
-    ALL_GPUS = "gpus reservations.devices", "without a number", (
+    ALL_GPUS = _HARMLESS, "gpus reservations.devices", "without a number", (
         "gives the service only one GPU: for more, specify a number such as  count: 2"
     )
-    GPU_IDS = "device_ids", "", _NOT + "the node chooses which of its free GPUs the service gets"
-    SWARM = "generic_resources max_replicas_per_node", "", _NOT + (
+    GPU_IDS = _HARMLESS, "device_ids", "", _NOT + "the node chooses which of its free GPUs the service gets"
+    SWARM = _HARMLESS, "generic_resources max_replicas_per_node", "", _NOT + (
         "this Docker Swarm setting is not supported. To choose nodes, use  placement.constraints"
     )
-    ROLES = "placement.constraints", "on a role or a system", _NOT + (
+    ROLES = _HARMLESS, "placement.constraints", "on a role or a system", _NOT + (
         "constraints on a node's role or operating system are not supported, because every node can run "
         "workloads"
     )
 
     # ---- the network
 
-    RESOLVER = "", "", (
-        _NOT + "the container uses the DNS servers of its node. For individual names, write  extra_hosts"
-    )
-    DOMAIN = "", "", _NOT + "to set a domain, write the fully qualified name in  hostname"
-    HOST_NAME = "aliases container_name links", "with other characters", (
+    HOST_NAME = _CHANGES, "aliases container_name links", "with other characters", (
         _NOT + "a host name can contain only letters and digits, with . _ - between them"
     )
-    SECOND_ADDRESS = "extra_hosts", "with several addresses for a name", (
+    SECOND_ADDRESS = _CHANGES, "extra_hosts", "with several addresses for a name", (
         _NOT + "only the last address of a name is used"
     )
-    ADDRESS = "interface_name ipv4_address ipv6_address link_local_ips", "", _NOT + (
-        "fixed addresses are not supported. Services find each other by name, and their addresses can change"
+    ADDRESS = _CHANGES, "interface_name ipv6_address link_local_ips", "", _NOT + (
+        "a container can have a fixed  ipv4_address,  but no other fixed address or interface"
     )
-    ONE_NETWORK = "networks", "if there are several", (
-        "is merged with the app's other networks: all services can reach each other"
+    OUTSIDE_SUBNET = _CHANGES, "ipv4_address", "outside the network's subnet", _NOT + (
+        "a fixed address must lie in the  subnet  that this file gives its network"
     )
-    INTERNAL = "networks.internal", "", _NOT + "the services in this network can still reach the internet"
-    LAN = "networks.driver", "macvlan or ipvlan", (
+    SUBNET = _CHANGES, "networks.ipam", "with other ranges", _NOT + (
+        "a network can have one private IPv4 subnet from /16 to /30, such as 172.30.0.0/24"
+    )
+    NETWORK_OPTION = _CHANGES, "networks.enable_ipv6 networks.driver_opts", "that change traffic", (
+        _NOT +
+        "networks have only IPv4, and their containers reach each other. To close one, write  internal: true"
+    )
+    ONE_NETWORK = _CHANGES, "networks", "that separate services on several nodes", _NOT + (
+        "separate networks,  internal  and subnets need an app on one node, without  x-together: false  or  "
+        "mode: global"
+    )
+    TWO_EXTERNAL = _CHANGES, "networks", "with external networks that separate services", _NOT + (
+        "all services of an app that join external networks can reach each other"
+    )
+    NAMED_NETWORK = _HARMLESS, "networks.name", "if it separates services from another named network", (
+        "lets other apps reach this service, but the service cannot reach them by name"
+    )
+    SPREAD_VPN = _CHANGES, "network_mode", "of another service, with x-together: false", _NOT + (
+        "services on different nodes cannot share a network"
+    )
+    LAN = _CHANGES, "networks.driver", "other than bridge or overlay", (
         _NOT + "services do not get their own address in your LAN; publish their ports instead"
     )
-    EXTERNAL = "networks.external", "", (
+    EXTERNAL = _HARMLESS, "networks.external", "", (
         "connects only to the TCP ports of other apps in the cluster that use the same network, as  "
         "external  or by  name,  and not to Docker containers outside the cluster"
     )
-    EXTERNAL_LINKS = "", "", _NOT + (
+    EXTERNAL_LINKS = _CHANGES, "", "", _NOT + (
         "to connect the two services, put both into the same  external  network"
     )
-    PORT_CHOICE = "ports", "with a range for one port", "is published only on the first port of the range"
-    MAIL = "ports", "with port 25", (
+    PORT_CHOICE = _HARMLESS, "ports", "with a range for one port", (
+        "is published only on the first port of the range"
+    )
+    MAIL = _HARMLESS, "ports", "with port 25", (
         "may make all senders appear to come from one internal address, so a mail server must not trust "
         "that network and cannot check SPF. To see the real addresses, use  network_mode: host"
     )

@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from swarmlet.manifests.compose.devices import device_of
+from swarmlet.manifests.compose.devices import device_of, is_read_only
 from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.storage.host_paths import is_of_host, is_socket
 from swarmlet.manifests.compose.storage.mounts import Mount, mount_of
@@ -23,26 +23,51 @@ from swarmlet.model.spec import (
 
 #: The keys that can make a service privileged.
 KEYS: Final = frozenset(
-    {"cap_add", "device_cgroup_rules", "privileged", "security_opt", "volumes", *HostNamespace}
+    {
+        "cap_add",
+        "device_cgroup_rules",
+        "post_start",
+        "pre_stop",
+        "privileged",
+        "security_opt",
+        "volumes",
+        *HostNamespace,
+    }
 )
 #: It would replace the containers of the cluster behind the back of their agent.
 _WATCHTOWER: Final = r"(\A|/)watchtower([:@]|\Z)"
-_SECCOMP_FILE: Final = r"seccomp[:=](?!unconfined\Z)"
+_SECCOMP_FILE: Final = r"seccomp[:=](?!(unconfined|builtin)\Z)"
+#: Options of ``security_opt`` that say what holds anyway.
+_USUAL: Final = r"no-new-privileges|seccomp[:=]builtin\Z|apparmor[:=]docker-default\Z"
 _PROPAGATION: Final = r"r?(shared|slave|private)"
 
 
 class Asked(NamedTuple):
-    """The keys of a service without those for its host, the field ``container.host``, and what is lost."""
+    """The keys of a service without those for its host, the field ``container.host``, and what is lost.
+
+    ``read_only`` has the devices in ``host`` to which it may not write.
+    """
 
     rest: dict[str, Value]
     host: dict[str, Value]
     lost: list[Fault]
+    read_only: list[str]
 
     @property
     def socket(self) -> Value | None:
         """The entry that mounts the engine's socket, if there is one."""
         mounts = items_of(self.host.get("mounts"))
         return next((one for one in mounts if mount_of(one).source == ENGINE_SOCKET), None)
+
+
+def is_seccomp_file(option: Value) -> bool:
+    """Return whether an entry of ``security_opt`` names a file with a seccomp profile."""
+    return re.match(_SECCOMP_FILE, text_of(option)) is not None
+
+
+def may_loosen(option: Value) -> bool:
+    """Return whether an entry of ``security_opt`` may give more: a profile or a label can allow anything."""
+    return re.match(_USUAL, text_of(option)) is None
 
 
 def asked_of_host(keys: Mapping[str, Value], *, always: bool = False) -> Asked | None:
@@ -59,15 +84,19 @@ def asked_of_host(keys: Mapping[str, Value], *, always: bool = False) -> Asked |
         if text_of(keys.get(name)) == "host"
     ]
     options = items_of(rest.pop("security_opt", None))
-    lost += (Difference.SECCOMP_FILE.at(one) for one in options if re.match(_SECCOMP_FILE, text_of(one)))
-    options = [one for one in options if not re.match(_SECCOMP_FILE, text_of(one))]
+    lost += (Difference.SECCOMP_FILE.at(one) for one in options if is_seccomp_file(one))
+    options = [
+        one
+        for one in options
+        if not is_seccomp_file(one) and (may_loosen(one) or text_of(one).startswith("no-"))
+    ]
     added = _capabilities(rest.pop("cap_add", None))
     needs_privileges = (
         always
         or of_host
         or shared
         or keys.keys() & {"privileged", "device_cgroup_rules"}
-        or any(not text_of(one).startswith("no-new-privileges") for one in options)
+        or any(map(may_loosen, options))
         or {*map(text_of, added)} - {*ROOT_CAPABILITIES, *NETWORK_CAPABILITIES}
     )
     if not needs_privileges or re.search(_WATCHTOWER, text_of(keys.get("image"))):
@@ -91,7 +120,9 @@ def asked_of_host(keys: Mapping[str, Value], *, always: bool = False) -> Asked |
         )
     if network := [one for one in added if text_of(one) in NETWORK_CAPABILITIES]:
         rest["cap_add"] = keys["cap_add"]._replace(content=network)  # it may change its routes
-    return Asked(rest, host, lost) if host or always else None
+    read_only = {device_of(one) for one in items_of(keys.get("devices")) if is_read_only(one)}
+    own = [text_of(one) for one in lists["devices"] if text_of(one) in read_only]
+    return Asked(rest, host, lost, own) if host or always else None
 
 
 def _capabilities(value: Value | None) -> list[Value]:

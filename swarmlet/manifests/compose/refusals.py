@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from typing import Final
 
+from swarmlet.manifests.compose.differences import Effect, Loss
 from swarmlet.manifests.compose.service_keys import KEYS
 from swarmlet.manifests.compose.storage.host_paths import is_socket
 from swarmlet.manifests.compose.storage.mounts import mount_of
@@ -15,17 +16,20 @@ from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.names import to_node_name
 
 _OPTIONAL: Final = frozenset(name for name, key in KEYS.items() if key.optional)
+#: The words for ``without`` that a file may need although none of its services has such a key.
+_OF_TOP: Final = frozenset({"driver", "driver_opts", "external", "labels", "networks", "template_driver"})
 
-#: Programs that do nothing without the engine's socket, also if they have a port.
+#: Programs that do nothing without the engine's socket.
 _HELPER_IMAGES: Final = r"(watchtower|ouroboros|autoheal|socket-proxy)([:@]|\Z)"
 
 #: The line and path of a value.
 _Place = tuple[int, str]
 
 
-def services_among(services: Iterable[str], without: Collection[str]) -> list[str]:
+def services_among(services: Mapping[str, Value], without: Collection[str]) -> list[str]:
     """Return the services that the option ``without`` names; a name that is a key too means the key."""
-    named = {*without} - _OPTIONAL
+    keys = {key for service in services.values() for key in parts_of(service)} if without else set()
+    named = {*without} - _OPTIONAL - _OF_TOP - keys
     return [name for name in services if named & {name, to_node_name(name)}]
 
 
@@ -33,7 +37,7 @@ def unknown_names(root: Value, without: Collection[str]) -> list[str]:
     """Return the words of the option ``without`` that are neither a key nor a service of a file."""
     services = parts_of(parts_of(root).get("services"))
     keys = (key for service in services.values() for key in parts_of(service))
-    return sorted({*without} - {*_OPTIONAL, *keys, *services, *map(to_node_name, services)})
+    return sorted({*without} - {*_OPTIONAL, *_OF_TOP, *keys, *services, *map(to_node_name, services)})
 
 
 def services_with(root: Value, faults: Iterable[Fault], without: Collection[str]) -> frozenset[str]:
@@ -48,15 +52,15 @@ def services_with(root: Value, faults: Iterable[Fault], without: Collection[str]
 
 
 def _helpers(services: Mapping[str, Value], places: AbstractSet[_Place]) -> list[str]:
-    """Return the services that are refused the engine's socket and serve no visitors, unless all do that.
+    """Return the services that are refused the engine's socket and are known to need it, unless all are.
 
-    They update, watch or restart other containers, and would fail for ever without the socket.
+    They update or restart other containers, and would fail for ever. Any other service may do the real work.
     """
     helpers = [
         name
         for name, service in services.items()
         if name not in _OPTIONAL
-        and not _serves_visitors(parts_of(service))
+        and re.search(_HELPER_IMAGES, text_of(parts_of(service).get("image")))
         and any(
             (entry.line, entry.path) in places and is_socket(mount_of(entry).target)
             for entry in items_of(parts_of(service).get("volumes"))
@@ -65,9 +69,27 @@ def _helpers(services: Mapping[str, Value], places: AbstractSet[_Place]) -> list
     return helpers if len(helpers) < len(services) else []
 
 
-def _serves_visitors(keys: Mapping[str, Value]) -> bool:
-    is_reached = bool(keys.keys() & {"ports", "expose", "x-domain", "network_mode"})
-    return is_reached and not re.search(_HELPER_IMAGES, text_of(keys.get("image")))
+def find_key(loss: Loss) -> str:
+    """Return the word with which the option ``without`` accepts a difference."""
+    names = re.sub(r"\[\d+\]", "", loss.path).split(".")
+    of_service = names[2:] if names[0] == "services" else []
+    # The name of a service may have dots.
+    return loss.key or next((name for name in of_service if name in KEYS), (of_service or names[-1:])[0])
+
+
+def refuse_losses(lost: Iterable[Fault], without: Collection[str]) -> tuple[list[Fault], list[Fault]]:
+    """Split notices into warnings, and faults: those change data, access or results, and nobody said yes."""
+    warnings, faults = list[Fault](), list[Fault]()
+    for notice in lost:
+        if (
+            isinstance(notice, Loss)
+            and notice.row.effect is Effect.CHANGES
+            and find_key(notice) not in without
+        ):
+            faults.append(notice.refuse(find_key(notice)))
+        else:
+            warnings.append(notice)
+    return warnings, faults
 
 
 def refused_keys(root: Value, faults: Iterable[Fault], spare: Mapping[Fault, bool]) -> tuple[list[str], bool]:
@@ -76,10 +98,14 @@ def refused_keys(root: Value, faults: Iterable[Fault], spare: Mapping[Fault, boo
     ``volumes`` is among them only if it would leave out nothing but parts of the device; ``spare`` is that of
     ``volumes.Placed``.
     """
-    places, keys, explained = _places(faults), set[str](), set[_Place]()
+    faults = list(faults)
+    losses = [fault for fault in faults if isinstance(fault, Loss)]
+    places, explained = _places(fault for fault in faults if not isinstance(fault, Loss)), set[_Place]()
     of_device = _places(spare) if all(spare.values()) else set()
     services = parts_of(parts_of(root).get("services"))
     helpers = _helpers(services, places)
+    gone = {place for name in helpers for place in _places_in(services[name])}
+    keys = {loss.key for loss in losses if (loss.line, loss.path) not in gone}
     for name, service in services.items():
         if name in helpers:
             keys.add(name)

@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.digest import sha256_hex
@@ -45,8 +46,25 @@ def keep_secrets(secrets: Mapping[str, Value], app: str) -> tuple[dict[str, Valu
     return external, sources
 
 
+def read_mode(value: Value | None) -> int:
+    """Return the ``mode`` of a config or secret: octal in quotes or after a zero, and 444 by default."""
+    text = text_of(value).removeprefix("0o")
+    if value is None or not re.fullmatch(r"[0-9]{1,5}", text):
+        return 0o444
+    is_octal = (value.quoted or text_of(value).startswith("0")) and {*text}.isdisjoint("89")
+    return int(text, 8 if is_octal else 10) & 0o777
+
+
+def is_private_mode(value: Value | None) -> bool:
+    """Return whether the ``mode`` of a config or secret keeps other users from reading it."""
+    return not read_mode(value) & 0o004
+
+
 def secrets_of(
-    value: Value, top_secrets: Mapping[str, Value], faults: list[Fault], lose: Callable[[Value], None]
+    value: Value,
+    top_secrets: Mapping[str, Value],
+    faults: list[Fault],
+    lose: Callable[[Value, Difference], None],
 ) -> dict[str, Value]:
     """Return the fields with the secrets that a service means.
 
@@ -73,7 +91,8 @@ def secrets_of(
         files[text_of(parts.get("target")).removeprefix(_INSIDE) or name] = entry._replace(content=secret)
         for key in ("uid", "gid", "mode"):
             if key in parts:
-                lose(parts[key])
+                is_private = key == "mode" and is_private_mode(parts[key])
+                lose(parts[key], Difference.SECRET_MODE if is_private else Difference.SECRET_OWNER)
     fields = {"secrets": value._replace(content=list(secrets.values()))}
     if any(file != secret.content for file, secret in files.items()):
         fields["secret_files"] = value._replace(content=files)

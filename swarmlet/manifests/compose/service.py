@@ -10,23 +10,23 @@ import posixpath
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from functools import partial
 from typing import Final
 
 from swarmlet.manifests import pasted_text
 from swarmlet.manifests.compose import commands
 from swarmlet.manifests.compose import networks as compose_networks
+from swarmlet.manifests.compose.built_values import add_host_access, build_value
 from swarmlet.manifests.compose.defaults import without_defaults
 from swarmlet.manifests.compose.devices import device_of, is_read_only, with_mounted_devices
 from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.fields import ProjectContext
 from swarmlet.manifests.compose.hints import hints
-from swarmlet.manifests.compose.host_access import asked_of_host
+from swarmlet.manifests.compose.host_access import asked_of_host, is_seccomp_file, may_loosen
 from swarmlet.manifests.compose.interpolation import Missing, fill
 from swarmlet.manifests.compose.keys import misspelt_extension
 from swarmlet.manifests.compose.placement import Placement
 from swarmlet.manifests.compose.ports import at_address, distinct, in_short
-from swarmlet.manifests.compose.secrets import secrets_of
+from swarmlet.manifests.compose.secrets import is_private_mode, read_mode, secrets_of
 from swarmlet.manifests.compose.service_keys import KEYS, Key
 from swarmlet.manifests.document import Value, spend_on
 from swarmlet.manifests.short_forms import scratch_megabytes, scratch_of
@@ -42,6 +42,7 @@ from swarmlet.model.spec import (
     Ulimit,
     capability_name,
     dropped_capabilities,
+    is_root,
 )
 from swarmlet.model.workload import MOST_PORTS
 
@@ -88,6 +89,8 @@ class Service(Placement):
         """Begin with nothing; ``ends`` says that another service waits for its end."""
         super().__init__(service, context, ends=ends)
         self._name = name
+        #: The key that is being converted.
+        self._key = ""
         self._scratch_sizes: list[float] = []
         self._is_privileged, self._without = context.privileged, context.without
         self._is_privileged_too = name in context.privileged_too
@@ -97,6 +100,11 @@ class Service(Placement):
         self.names: defaultdict[str, list[str]] = defaultdict(list)
         #: The networks that it shares with other applications, each with its further names there.
         self.shared: dict[str, list[str]] = {}
+        #: The networks that it joins, by their keys in the file.
+        self.joined: dict[str, compose_networks.Joined] = {}
+        #: Gets the notices about it.
+        self.lost = context.lost
+        self._has_privileged_hook = self._has_root_hook = False
         #: Its ports whose connections begin with a header of the PROXY protocol.
         self.proxied: list[Value] = []
         #: The services that have to come first, each with how far.
@@ -148,6 +156,7 @@ class Service(Placement):
     def _convert(self, key: Key, value: Value) -> None:
         outer, _, field = key.to.rpartition(".")
         if key.method:
+            self._key = key.name
             getattr(self, key.method)(value)
         elif outer:
             self._part(outer, value, **{field: value})
@@ -166,6 +175,12 @@ class Service(Placement):
             self._part("container", self._where, host=self._where._replace(content=asked.host))
             self._lost += asked.lost
             self.socket = asked.socket
+            if asked.read_only:
+                self._part(
+                    "container", self._where, read_only_devices=build_value(self._where, asked.read_only)
+                )
+            if asked.socket and "COMPOSE_PROJECT_NAME" in dict(pairs_of(keys.get("environment"))):
+                self._lost.append(Difference.SOCKET_LABELS.at(asked.socket, key="labels"))
             return asked.rest
         return keys if "volumes" in self._without else with_mounted_devices(keys)
 
@@ -176,8 +191,11 @@ class Service(Placement):
         )
         if "host" in options:  # it can take the rights to its network anyway
             self.asks.clear()
-        elif "net_admin" in options and not is_limited:
+        elif ("net_admin" in options or self._has_root_hook) and not is_limited:
+            # Without that, root gets no capabilities in a container that began as another user.
             self._part("container", self._where, file_capabilities="true")
+        if self._has_privileged_hook:
+            self._fields["container"] = add_host_access(self._fields["container"], hooks=True)
 
     def _words(self, value: Value) -> Value:
         """Return a command in one string as a list; one with a fault stays, for the reader of workloads."""
@@ -199,8 +217,11 @@ class Service(Placement):
         """Publish ports only where Docker would, and warn of what its networks would do besides."""
         networks = [] if "network_mode" in keys else compose_networks.networks_of(keys, self._networks)
         self._lost += compose_networks.unkept(keys, networks)
+        self.joined = compose_networks.list_joined(keys, self._networks, self._where)
         self.shared = compose_networks.shared(keys, self._networks)
         self.proxied = items_of(keys.get("x-proxy_protocol") or keys.get("x-proxy-protocol"))
+        for key in keys.keys() & {"dns", "dns_opt", "dns_search"} if self.network_of else ():
+            self._refuse(keys[key], "a service uses the DNS settings of the service whose network it has")
         why = ""
         if text_of(self._fields.get("network")) == "host":
             why = "with host networking, the service uses the node's ports directly"
@@ -293,6 +314,30 @@ class Service(Placement):
             steps.append(entry._replace(content=step))
         self._fields["before"] = value._replace(content=steps)
 
+    def _on_hooks(self, value: Value) -> None:
+        hooks = []
+        for entry in items_of(value):
+            hook: dict[str, Value] = {}
+            for key, part in without_defaults(parts_of(entry)).items():
+                if key in _OF_HOOKS:
+                    hook[_OF_HOOKS[key]] = self._words(part) if key == "command" else part
+                elif key == "environment":
+                    hook["env"] = part._replace(content=self._variables_of(part))
+                elif key == "privileged" and self._is_privileged:
+                    hook["privileged"], self._has_privileged_hook = part, True
+                elif key == "privileged":
+                    self._refuse(part, "a privileged hook is allowed only for privileged apps")
+                elif not key.startswith("x-"):
+                    self._lose(part, Difference.UNKNOWN)
+            self._has_root_hook |= "user" in hook and is_root(text_of(hook["user"]))
+            hooks.append(entry._replace(content=hook))
+        self._part("container", value, **{self._key: value._replace(content=hooks)})
+
+    def _on_list(self, value: Value) -> None:
+        """Accept one string or a list for the field of the container that has the name of the key."""
+        words = [entry._replace(quoted=True) for entry in items_of(value) if text_of(entry)]
+        self._part("container", value, **{self._key: value._replace(content=words)})
+
     def _on_tmpfs(self, value: Value) -> None:
         paths = []
         for entry in items_of(value):
@@ -346,9 +391,9 @@ class Service(Placement):
             file = self._file(entry, name)
             if text_of(parts.get("mode")).endswith(("5", "7", "1")):
                 file["executable"] = entry._replace(content="true")
-            is_private = text_of(parts.get("mode")).endswith("0")
-            for key in parts.keys() & {"uid", "gid", *["mode"] * is_private}:
-                self._lose(parts[key], Difference.CONFIG_OWNER)
+            if parts.keys() & {"uid", "gid"} or is_private_mode(parts.get("mode")):
+                owner = {key: text_of(parts.get(key)) or "0" for key in ("uid", "gid")}
+                file["access"] = build_value(entry, {**owner, "mode": read_mode(parts.get("mode"))})
             files[text_of(parts.get("target")) or name] = entry._replace(content=file)
         self._fields["files"] = value._replace(content=files)
 
@@ -371,8 +416,7 @@ class Service(Placement):
         return content or {"content": entry._replace(content="")}
 
     def _on_secrets(self, value: Value) -> None:
-        lose = partial(self._lose, row=Difference.SECRET_OWNER)
-        self._fields |= secrets_of(value, self._secrets, self._faults, lose)
+        self._fields |= secrets_of(value, self._secrets, self._faults, self._lose)
 
     def _on_expose(self, value: Value) -> None:
         """Take the first port as that of the workload; Compose opens none of them either."""
@@ -439,7 +483,7 @@ class Service(Placement):
         self._add_name(self._name, text_of(value), value)
 
     def _on_networks(self, value: Value) -> None:
-        """Keep the aliases; all services share one network."""
+        """Keep the aliases; ``networks.py`` finds the networks of all services together."""
         for network in parts_of(value).values():
             for alias in items_of(parts_of(network).get("aliases")):
                 self._add_name(self._name, text_of(alias), alias)
@@ -545,7 +589,7 @@ class Service(Placement):
 
     def _on_devices(self, value: Value) -> None:
         """Accept devices by the names that owners lend them under, and by paths below ``/dev``."""
-        devices: dict[str, Value] = {}
+        devices, read_only = dict[str, Value](), list[str]()
         for entry in items_of(value):
             device = device_of(entry)
             if device is None:
@@ -553,7 +597,10 @@ class Service(Placement):
             else:
                 devices[device] = entry._replace(content=device, quoted=True)
                 if is_read_only(entry):
-                    self._lose(entry, Difference.DEVICE_RIGHTS)
+                    read_only.append(device)
+        if read_only:
+            earlier = items_of(parts_of(self._fields["container"]).get("read_only_devices"))
+            self._part("container", value, read_only_devices=build_value(value, [*earlier, *read_only]))
         self._fields["devices"] = value._replace(content=list(devices.values()))
 
     def _on_cap_add(self, value: Value) -> None:
@@ -637,18 +684,29 @@ class Service(Placement):
                 "without it",
             )
         else:
+            is_usual = text_of(value) in {"private", "shareable"}
+            self._lose(value, Difference.NAMESPACES if is_usual else Difference.OTHER_NAMESPACE)
+
+    def _on_runtime(self, value: Value) -> None:
+        if text_of(value) not in {"runc", "crun", "default"}:
             self._lose(value)
 
     def _on_logging(self, value: Value) -> None:
         driver = parts_of(value).get("driver")
         if driver is not None and text_of(driver) not in {"json-file", "local", "journald"}:
-            self._lose(driver, Difference.LOG_DRIVER)
+            self._lose(driver, Difference.NO_LOG if text_of(driver) == "none" else Difference.LOG_DRIVER)
 
     def _on_security_opt(self, value: Value) -> None:
         for entry in items_of(value):
-            if not text_of(entry).startswith("no-new-privileges"):
-                self._lose(entry, Difference.SANDBOX)
+            if is_seccomp_file(entry):
+                self._lose(entry, Difference.SECCOMP_FILE)
+            elif may_loosen(entry):
+                self._refuse(
+                    entry, "this option can loosen the sandbox, and is allowed only for privileged apps"
+                )
 
 
 #: Keys of a step of ``pre_start``, with their names here.
 _OF_STEPS: Final = {"command": "command", "image": "image", "user": "user", "working_dir": "directory"}
+#: Keys of a hook, with their names here.
+_OF_HOOKS: Final = {"command": "command", "user": "user", "working_dir": "directory"}

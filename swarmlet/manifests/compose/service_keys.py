@@ -26,7 +26,7 @@ class Form(Enum):
 
 
 class Key(NamedTuple):
-    """One key. Without ``to``, ``method`` or ``silent`` it is ignored with a warning.
+    """One key. Without ``to``, ``method`` or ``silent`` it is refused, or ignored with a warning.
 
     Attributes:
         name: Its name.
@@ -36,7 +36,7 @@ class Key(NamedTuple):
         silent: Whether it changes nothing here, or is read together with other keys.
         flags: The options of ``docker run`` that have the same value.
         optional: Whether ``deploy --without`` may leave out its refused values; many programs run without.
-        ignored: The warning for a key that is ignored, if there is more to say than that.
+        ignored: The row for a key that cannot be applied, if there is more to say than that.
     """
 
     name: str
@@ -82,10 +82,10 @@ _ROWS: Final = (
         optional=True,
     ),
     Key("devices", Form.LIST, method="_on_devices", flags="device", optional=True),
-    Key("dns", Form.STRINGS, flags="dns", ignored=Difference.RESOLVER),
-    Key("dns_opt", Form.STRINGS, flags="dns-opt dns-option", ignored=Difference.RESOLVER),
-    Key("dns_search", Form.STRINGS, flags="dns-search", ignored=Difference.RESOLVER),
-    Key("domainname", flags="domainname", ignored=Difference.DOMAIN),
+    Key("dns", Form.STRINGS, method="_on_list", flags="dns", optional=True),
+    Key("dns_opt", Form.STRINGS, method="_on_list", flags="dns-opt dns-option", optional=True),
+    Key("dns_search", Form.STRINGS, method="_on_list", flags="dns-search", optional=True),
+    Key("domainname", to="container.domain", flags="domainname"),
     Key("driver_opts"),
     Key("entrypoint", Form.COMMAND, method="_on_entrypoint"),
     Key("env_file", Form.STRINGS, silent=True, flags="env-file"),
@@ -95,13 +95,13 @@ _ROWS: Final = (
     Key("external_links", Form.LIST, flags="link", ignored=Difference.EXTERNAL_LINKS),
     Key("extra_hosts", Form.LIST, method="_on_extra_hosts", flags="add-host"),
     Key("gpus", method="_on_gpus", optional=True),
-    Key("group_add", Form.LIST, flags="group-add", optional=True, ignored=Difference.GROUPS),
+    Key("group_add", Form.LIST, method="_on_list", flags="group-add", optional=True),
     Key("healthcheck", method="_on_healthcheck"),
     Key("hostname", method="_on_hostname", flags="hostname"),
     Key("image", to="image"),
     Key("init", Form.SWITCH, to="container.init", flags="init"),
     Key("ipc", method="_on_namespace", flags="ipc", optional=True),
-    Key("isolation", ignored=Difference.SANDBOX),
+    Key("isolation", method="_on_runtime", ignored=Difference.SANDBOX),
     Key("label_file", Form.STRINGS, silent=True),
     Key("labels", Form.PAIRS, silent=True, flags="label"),
     Key("links", method="_on_links"),
@@ -123,9 +123,9 @@ _ROWS: Final = (
     Key("pids_limit", method="_on_pids_limit", flags="pids-limit"),
     Key("platform", method="_on_platform", flags="platform"),
     Key("ports", Form.LIST, method="_on_ports", flags="publish"),
-    Key("post_start", ignored=Difference.HOOKS),
+    Key("post_start", method="_on_hooks", optional=True),
     Key("pre_start", method="_on_pre_start"),
-    Key("pre_stop", ignored=Difference.HOOKS),
+    Key("pre_stop", method="_on_hooks", optional=True),
     Key("privileged", Form.SWITCH, method="_on_privileged", flags="privileged", optional=True),
     Key("profiles", Form.STRINGS, silent=True),
     Key("provider", ignored=Difference.PLUGINS),
@@ -133,7 +133,7 @@ _ROWS: Final = (
     Key("pull_refresh_after", ignored=Difference.REFRESH),
     Key("read_only", Form.SWITCH, to="container.read_only", flags="read-only"),
     Key("restart", method="_on_restart", flags="restart"),
-    Key("runtime", flags="runtime", optional=True, ignored=Difference.SANDBOX),
+    Key("runtime", method="_on_runtime", flags="runtime", optional=True, ignored=Difference.SANDBOX),
     Key("scale", to="replicas"),
     Key("secrets", method="_on_secrets"),
     Key("security_opt", Form.LIST, method="_on_security_opt", flags="security-opt", optional=True),
@@ -191,4 +191,4 @@ def unkept(value: Value) -> Fault | None:
     row = _BY_KEY.get(".".join(names[-2:])) or _BY_KEY.get(names[-1])
     if row is Difference.RESERVES:
         return None
-    return row.at(value) if row else value.fault("is ignored")
+    return row.at(value) if row else (Difference.DETAIL if names[3:] else Difference.UNKNOWN).at(value)

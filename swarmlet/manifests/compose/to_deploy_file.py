@@ -26,6 +26,7 @@ from swarmlet.manifests.compose.refusals import services_among
 from swarmlet.manifests.compose.secrets import keep_secrets
 from swarmlet.manifests.compose.service import Service
 from swarmlet.manifests.compose.storage.mounts import NO_PATHS, Paths
+from swarmlet.manifests.compose.storage.top_volumes import Consent
 from swarmlet.manifests.compose.storage.volumes import placed
 from swarmlet.manifests.deploy_file.workloads import count_workloads, too_many
 from swarmlet.manifests.document import Fault, Value
@@ -145,7 +146,9 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     for reader in readers.values():
         reader.forget(unwanted)
     if any("labels" in parts_of(service) for service in running.values()):
-        lost += (Difference.SOCKET_LABELS.at(one.socket) for one in readers.values() if one.socket)
+        lost += (
+            Difference.SOCKET_LABELS.at(one.socket, key="labels") for one in readers.values() if one.socket
+        )
     faults += _same_names(workloads)
     lost += left_out
     free_ports = {name: service.free_ports for name, service in readers.items()}
@@ -166,7 +169,9 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         for name, workload in with_names(workloads, readers, text_of(app)).items()
     }
     volumes = parts_of(fill(top.get("volumes", app), variables, Missing([], []), budget))
-    workloads, not_kept, refused, named, spare, shared_later = placed(workloads, volumes, paths, text_of(app))
+    workloads, not_kept, refused, named, spare, shared_later = placed(
+        workloads, volumes, paths, text_of(app), Consent(context.privileged, without)
+    )
     lost += not_kept
     backup = {"backup": fill(top["x-backup"], variables, missing, budget)} if "x-backup" in top else {}
     if is_own:

@@ -34,6 +34,16 @@ async def request_json(
         GoneError: The engine has no such object, or the object's state does not allow the request.
         SwarmletError: ``SWL-507`` with the engine's message, ``SWL-503`` when it does not answer.
     """
+    return decoded(await request_bytes(path, target, method, body=body, limit_s=limit_s))
+
+
+async def request_bytes(path: str, target: str, method: str, *, body: object, limit_s: float) -> bytes:
+    """Send a request with a JSON body to the engine at ``path``, and return its answer as it is.
+
+    Raises:
+        GoneError: The engine has no such object, or the object's state does not allow the request.
+        SwarmletError: ``SWL-507`` with the engine's message, ``SWL-503`` without an answer in ``limit_s``.
+    """
     payload = b"" if body is None else msgspec.json.encode(body)
     try:
         async with open_stream(path, target, method, head_s=limit_s, body=payload) as answer:
@@ -42,7 +52,7 @@ async def request_json(
         if failure.status:
             raise meant(failure.status, words(_STATUS.sub("", str(failure)))) from failure
         raise error(Code.ENGINE_MISSING, detail=words(str(failure))) from failure
-    return decoded(text)
+    return text
 
 
 def decoded(text: bytes) -> Any:

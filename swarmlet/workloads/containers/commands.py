@@ -46,8 +46,12 @@ class Inside:
         #: The id of the latest run of each command.
         self._latest: dict[tuple[str, ...], str] = {}
 
-    async def run(self, command: tuple[str, ...], buffer: LogBuffer) -> Exit:
-        """Run a command as the container's user; return how it ended. Cancelling does not end the command.
+    async def run(
+        self, command: tuple[str, ...], buffer: LogBuffer, settings: Mapping[str, Any] | None = None
+    ) -> Exit:
+        """Run a command; return how it ended. Cancelling does not end the command.
+
+        It runs as the container's program does, unless ``settings`` has fields such as ``User``.
 
         Raises:
             SwarmletError: ``SWL-507``: the engine cannot run the command; ``SWL-503``: the engine went away.
@@ -57,7 +61,7 @@ class Inside:
         try:
             async with contextlib.AsyncExitStack() as connection:
                 async with self._gate.starting():
-                    command_id = await self._engine.command(self._container_id, command)
+                    command_id = await self._engine.command(self._container_id, command, settings=settings)
                     self._latest[command] = command_id
                     start = self._engine.stream(f"/exec/{command_id}/start", "POST", body=_START)
                     reader = await connection.enter_async_context(start)

@@ -7,9 +7,9 @@ its output. No thread waits. A container outlives this agent on purpose, and is 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec import UNSET
 
@@ -18,9 +18,18 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.spec import HealthCheck, Isolation, Network, Step
 from swarmlet.model.steps import disk_scratch, spec_of_step, steps_of
 from swarmlet.model.text import program_name
-from swarmlet.model.workload import Assignment, OnPartition, WorkloadSpec, host_access, host_ports, image_of
-from swarmlet.model.workload_rights import begins_as_root, needs_network_apart
+from swarmlet.model.workload import (
+    Assignment,
+    OnPartition,
+    Resources,
+    WorkloadSpec,
+    host_access,
+    host_ports,
+    image_of,
+)
+from swarmlet.model.workload_rights import begins_as_root, has_root_hook, list_hooks, needs_network_apart
 from swarmlet.workloads.containers import exit_states, features, identity, request
+from swarmlet.workloads.containers.creation import Creation
 from swarmlet.workloads.containers.end_watcher import EndWatcher, Spawn
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.gpus import why_refused
@@ -32,6 +41,7 @@ from swarmlet.workloads.containers.images.emulators import is_emulated
 from swarmlet.workloads.containers.images.fetched_images import FetchedImages
 from swarmlet.workloads.containers.images.user_and_paths import Image, Places, as_asked, with_root
 from swarmlet.workloads.containers.isolation import StrictNetworks
+from swarmlet.workloads.containers.kept import ChangedError
 from swarmlet.workloads.containers.networks import ApplicationNetworks
 from swarmlet.workloads.containers.output import Link, Output, restarted_at
 from swarmlet.workloads.containers.run import ContainerRun
@@ -42,8 +52,13 @@ from swarmlet.workloads.containers.storage.scratch import SharedScratch
 from swarmlet.workloads.driver_protocol import Job, Node, NotYetError, bad_environment
 from swarmlet.workloads.guard import Guard
 from swarmlet.workloads.logs.output import LogBuffer
-from swarmlet.workloads.resources.grants import Grant, ResourceProviders
+from swarmlet.workloads.resources.grants import Grant, HostPath, ResourceProviders
 from swarmlet.workloads.resources.volumes import Volumes
+
+if TYPE_CHECKING:
+    from swarmlet.workloads.containers.hooks import HookRunner
+
+_REPLACED = "the container is replaced, because its image, devices, mounts or network changed on this node"
 
 #: The id of a new container, and the engine's warnings.
 Created = tuple[str, tuple[str, ...]]
@@ -87,6 +102,7 @@ class ContainerDriver:
         self._strict = StrictNetworks(engine, node)
         self._scratch = SharedScratch(engine, node)
         self._trouble: str | None = None
+        self._has_zone_file: dict[str, bool] = {}
         #: Measures what containers write to their root file systems.
         self.layers = Layers(engine, self._scratch)
         #: Returns whether the owner of this device lets containers begin as root.
@@ -111,7 +127,8 @@ class ContainerDriver:
         if problem is not None:
             raise error(Code.ENGINE_REFUSED, detail=problem)
         facts = await self._connected()
-        if begins_as_root(job.assignment.spec) and not self._allows_root(job.assignment.spec, facts):
+        wants_root = begins_as_root(job.assignment.spec) or has_root_hook(job.assignment.spec)
+        if wants_root and not self._allows_root(job.assignment.spec, facts):
             command = f"stratoswarm nodes grant {self._node.name} --allow root"
             raise error(
                 Code.ENGINE_REFUSED,
@@ -141,18 +158,14 @@ class ContainerDriver:
             await self._filling.filled(filled, job.assignment.spec)
 
     async def start(self, job: Job, buffer: LogBuffer) -> ContainerRun:
-        """Create and start a container for the job; remove containers of earlier attempts.
+        """Start the ended container of the job's replica again if it is kept, or else a new one.
 
         A container that runs for this very job already is adopted: its journal was lost.
         """
         facts = await self._connected()
         assignment = job.assignment
-        for port in host_ports(assignment.spec):
-            if not any(low <= port <= high for low, high in self.host_ports):
-                raise error(Code.PORT_NOT_LENT, port=str(port), node=self._node.name)
-        if host_access(assignment.spec) and not await asyncio.to_thread(self.allows_privileged):
-            raise error(Code.PRIVILEGED_NOT_ALLOWED, node=self._node.name)
-        present = await self._engine.containers(assignment.assignment_id)
+        await self._refuse_forbidden(assignment.spec)
+        present = await self._list_containers(assignment)
         if any(
             identity.may_stay(container, assignment) and container.container_id not in self._ends.runs
             for container in present
@@ -162,24 +175,59 @@ class ContainerDriver:
                 return adopted
         while True:
             try:
-                return await self._start_anew(job, buffer, facts, present)
+                return await self._start_once(job, buffer, facts, present)
+            except ChangedError:
+                buffer.note(_REPLACED)
+                for container in present:
+                    await self._engine.remove(container.container_id)
+                present = []
             except SwarmletError as failure:
                 reduced = features.without(facts, str(failure.fields.get("detail", "")))
                 if reduced is None:
                     raise
                 self._engine.learn(reduced)
-                facts, present = reduced, await self._engine.containers(assignment.assignment_id)
+                facts, present = reduced, await self._list_containers(assignment)
             finally:
                 if self._filling is not None:
                     self._filling.release(assignment.assignment_id)
 
-    async def _start_anew(
+    async def _refuse_forbidden(self, spec: WorkloadSpec) -> None:
+        """Refuse a container that asks for ports or privileges which the node's owner has not allowed."""
+        for port in host_ports(spec):
+            if not any(low <= port <= high for low, high in self.host_ports):
+                raise error(Code.PORT_NOT_LENT, port=str(port), node=self._node.name)
+        host = host_access(spec)
+        if host and not await asyncio.to_thread(self.allows_privileged):
+            raise error(Code.PRIVILEGED_NOT_ALLOWED, node=self._node.name)
+        if any(hook.privileged for hook in list_hooks(spec)) and not (host and host.hooks):
+            raise error(Code.ENGINE_REFUSED, detail="a privileged hook needs  container.host.hooks")
+
+    async def _list_containers(self, assignment: Assignment) -> list[identity.Found]:
+        """Return the containers of an assignment, and the one that an earlier one has left for it."""
+        if not assignment.keeps_container:
+            return await self._engine.containers(assignment.assignment_id)
+        return [
+            container
+            for container in await self._engine.containers(workload_id=assignment.workload_id)
+            if container.assignment_id == assignment.assignment_id
+            or (identity.is_of_replica(container, assignment) and identity.is_resting(container))
+        ]
+
+    async def _make_room(self, job: Job, present: Collection[identity.Found]) -> identity.Found | None:
+        """Remove the containers of earlier attempts, except one that is kept; return it unless for a step."""
+        resting = next(filter(identity.is_resting, present), None) if job.assignment.keeps_container else None
+        for container in present:
+            if container is not resting:
+                await self._engine.remove(container.container_id)
+        return None if job.step else resting
+
+    async def _start_once(
         self, job: Job, buffer: LogBuffer, facts: features.EngineFeatures, present: Collection[identity.Found]
     ) -> ContainerRun:
         assignment = job.assignment
         image = await self._image(assignment)
-        for container in present:
-            await self._engine.remove(container.container_id)
+        resting = await self._make_room(job, present)
+        job = job._replace(earlier=resting.labels) if resting else job
         places, grant = await self._places(job, image, facts)
         kept = [await place.begin(image.identity, places.owner) for place in grant.places if place.begin]
         program = self._program(assignment, image, facts, lacks_root=places.wants_root)
@@ -192,19 +240,20 @@ class ContainerDriver:
                 body["Image"] = image.identity
             run_class, body = _for_client(assignment, self._with_privileges(assignment, body, facts))
             try:
-                container_id, warnings = await self._create(assignment, body)
+                container_id, warnings = await self._create(job, body, image, resting)
             except SwarmletError as failure:
                 unseen = exit_states.why_unseen(
                     str(failure.fields.get("detail")), grant.places, self._node.name
                 )
                 raise unseen or _explained(failure, program) from failure
-            self.sharing.add(container_id, job, bounds)
+            self.sharing.add(container_id, job, None if resting else bounds)
         self._measure(container_id, assignment)
         own = [] if job.step else [volume.path for volume in assignment.spec.volumes if not volume.file]
         if missed := features.missed_volumes(image.volumes, own, [place.target for place in grant.places]):
             warnings = (*warnings, missed)
         warnings += self._without_raw_sockets(assignment, facts)
         note = features.note(assignment.spec.resources, facts, (*kept, *warnings))
+        earlier = await self._engine.state(container_id) if resting else None
         run = self._register(
             assignment.spec,
             run_class(
@@ -219,32 +268,49 @@ class ContainerDriver:
             ),
         )
         run.image_check, run.is_warning = _image_check(job, image), bool(missed or any(kept))
+        run.earlier_start = str((earlier or {}).get("StartedAt", ""))
         try:
-            await self._scratch.fill(job, container_id, self.data_dir)
-            await self._give(run, assignment, image, places, grant)
-            if not job.step:
-                await self._hold_volumes(assignment, held=not places.is_root)
-                run.lacked_root = partial(self._hold_volumes, assignment, held=False)
-            await self._ends.opened()
-            if not assignment.spec.one_off:
-                await self._begin(run, assignment, buffer)
+            await self._launch(run, job, image, places, grant, buffer)
         except SwarmletError as failure:
             self._forget(run)
             if run.output is not None:
                 run.output.cancel()
             cause = await run.true_cause(_explained(failure, program))
-            await self._discard(container_id)
+            if not resting:
+                await self._discard(container_id)
             raise await with_holder(cause, assignment.spec, self._engine.place("")[0]) from failure
         return run
+
+    async def _launch(  # noqa: PLR0913, PLR0917 - all that was found for this start
+        self, run: ContainerRun, job: Job, image: Image, places: Places, grant: Grant, buffer: LogBuffer
+    ) -> None:
+        """Give a created container its files and folders, start it, and run its ``post_start`` hooks."""
+        assignment, hooks = job.assignment, _attach_hooks(run, job.assignment.spec, buffer)
+        if not job.earlier:
+            await self._scratch.fill(job, run.container_id, self.data_dir)
+            await self._give(run, assignment, image, places, grant)
+        if self._filling is not None:
+            await self._filling.place(run.container_id, image, assignment)
+        if not job.step:
+            await self._hold_volumes(assignment, held=not places.is_root)
+            run.lacked_root = partial(self._hold_volumes, assignment, held=False)
+        await self._ends.opened()
+        if not assignment.spec.one_off:
+            await self._begin(run, assignment, buffer)
+        if job.earlier and job.bounds != Resources():  # it has the share of its earlier run
+            self._spawn(self.sharing.spread())
+        if hooks is not None:
+            await hooks.run_post_start(self._spawn)
 
     def _with_privileges(
         self, assignment: Assignment, body: dict[str, Any], facts: features.EngineFeatures
     ) -> dict[str, Any]:
         """Return a create request with what its container may do beyond the usual sandbox."""
-        if host := host_access(assignment.spec):
+        options = assignment.spec.container
+        if options and options.host and not options.host.confined:
             from swarmlet.workloads.containers.host_access import with_access  # noqa: PLC0415 - rare
 
-            return with_access(body, host, facts)
+            return with_access(body, options.host, facts, options.read_only_devices)
         if assignment.file_capabilities and self._allows_root(assignment.spec, facts):
             return body | {"HostConfig": body["HostConfig"] | {"SecurityOpt": []}}
         return body
@@ -274,37 +340,60 @@ class ContainerDriver:
         declared = (
             image.volumes if assignment.spec.together and not step.image and step.mounts is UNSET else ()
         )
+        if self.volumes is not None and any(volume.host_path for volume in assignment.spec.volumes):
+            await self.volumes.refuse_hiding(job, image.identity, self._node.name)
         grant = await self._providers.grant(job._replace(declared=declared))
-        grant = grant.plus(await self._scratch.grant(job))
+        grant = grant.plus(await self._scratch.grant(job)).plus(
+            await self._mount_zone(assignment.spec, image)
+        )
         if host := host_access(assignment.spec):
-            from swarmlet.workloads.containers.host_access import mounts  # noqa: PLC0415 - rare
+            from swarmlet.workloads.containers.host_access import mount_volumes, mounts  # noqa: PLC0415 - rare
 
             grant = grant.plus(mounts(host, self._engine.path, facts))
+            grant = grant.plus(await mount_volumes(self._engine, host, self._node.name))
         held = not step.image and any(place.held for place in grant.places)
         places = with_root(
             assignment.spec, image, places, allowed=self._allows_root(assignment.spec, facts), held=held
         )
         if self._filling is not None:
-            grant = grant.plus(await self._filling.mounts(assignment, image, places.owner, grant))
+            grant = grant.plus(await self._filling.mounts(job, image, places.owner, grant))
         return places, grant
 
-    async def _create(self, assignment: Assignment, body: dict[str, Any]) -> Created:
-        """Create a container, in the network that its isolation or its application needs."""
-        name, spec = identity.name_of(assignment, self._node), assignment.spec
+    async def _mount_zone(self, spec: WorkloadSpec, image: Image) -> Grant:
+        """Return the files with the node's time zone that a container mounts; many systems have only one."""
+        wanted = spec.container.zone_files if spec.container else {}
+        for file in {*wanted.values()} - self._has_zone_file.keys():
+            from swarmlet.workloads.containers.storage.host_probe import has_path  # noqa: PLC0415 - rare
+
+            self._has_zone_file[file] = await has_path(self._engine, file, image.identity)
+        return Grant(
+            places=tuple(HostPath(file, path) for path, file in wanted.items() if self._has_zone_file[file])
+        )
+
+    async def _create(
+        self, job: Job, body: dict[str, Any], image: Image, resting: identity.Found | None
+    ) -> Created:
+        """Create a container, or take ``resting``, in the network that its isolation or application needs."""
+        assignment, spec = job.assignment, job.assignment.spec
+        create = Creation(self._engine, self.networks, self._node, job, image.identity, resting).create
         if needs_network_apart(spec) and (await self._engine.connect()).bridge:
             async with self._strict.joined() as apart:
                 body["HostConfig"]["NetworkMode"] = apart
-                return await self._engine.create(body, name)
-        create = partial(self._engine.create, name=name)
+                return await create(body)
+        together = (spec.together or None) if spec.network is Network.DEFAULT else None
+        is_guest = together and (together.network_of or together.sidecar_of)
+        if together and not is_guest and together.networks and all(one.name for one in together.networks):
+            async with self.networks.lock_of(spec.app):  # it is not in the network with the app's name
+                return await create(body)
         if self.create_member is not None and (created := await self.create_member(assignment, body, create)):
             return created
-        if not spec.together or spec.network is not Network.DEFAULT:
-            return await self._engine.create(body, name)
-        if spec.together.network_of or spec.sidecar_of:
-            return await self._engine.create(await self._in_network_of(assignment, body), name)
-        async with self.networks.joined(assignment, spec.together) as network:
+        if not together:
+            return await create(body)
+        if is_guest:
+            return await create(await self._in_network_of(assignment, body))
+        async with self.networks.joined(assignment, together) as network:
             body["HostConfig"]["NetworkMode"] = self.networks.name_of(spec.app)
-            return await self._engine.create(body | {"NetworkingConfig": network}, name)
+            return await create(body | {"NetworkingConfig": network})
 
     async def _in_network_of(self, assignment: Assignment, body: dict[str, Any]) -> dict[str, Any]:
         """Return the request for a container that has the network of another one of its application."""
@@ -343,7 +432,7 @@ class ContainerDriver:
     async def _give(
         self, run: ContainerRun, assignment: Assignment, image: Image, places: Places, grant: Grant
     ) -> None:
-        """Let the user of a created container write where it may, and put files into its volumes."""
+        """Let the user of a created container write where it may."""
         name, owner = run.container_id, places.owner
         # Root needs no help; with Podman only users do that share volumes with steps.
         if not places.is_root and (assignment.spec.before or not self._engine.podman):
@@ -358,12 +447,10 @@ class ContainerDriver:
             old = (
                 place
                 for place in grant.places
-                if place.held or place.shared or place.is_scratch or place.source[0] == "/"
+                if place.held or place.shared or place.is_scratch or place.bind or place.source[0] == "/"
             )
             grant = grant._replace(places=tuple(old))
         await give_folders(self._engine, name, request.own_folders(assignment.spec, places, grant), owner)
-        if self._filling is not None:
-            await self._filling.place(name, image, assignment)
 
     def _measure(self, container_id: str, assignment: Assignment) -> None:
         if not request.is_read_only(assignment.spec):
@@ -409,8 +496,10 @@ class ContainerDriver:
         facts = await self._connected()
         assignment = job.assignment
         adopted: ContainerRun | None = None
-        present = await self._engine.containers(assignment.assignment_id)
+        present = await self._list_containers(assignment)
         for container in sorted(present, key=lambda item: not identity.runs(item, assignment)):
+            if identity.is_resting(container) and not identity.matches(container, assignment):
+                continue  # it waits for the end of steps, or for this assignment's first start
             # The client of a one-off task went with the earlier agent.
             if adopted is not None or assignment.spec.one_off or not identity.matches(container, assignment):
                 await self._engine.remove(container.container_id)
@@ -445,6 +534,7 @@ class ContainerDriver:
                 ),
             )
             adopted.is_started = True
+            _attach_hooks(adopted, assignment.spec, buffer)
             adopted.image_check = image and _image_check(job, image)
             await self._ends.opened()
             adopted.output = self._spawn(self._output(adopted, buffer).from_before(restarted_at(state or {})))
@@ -452,7 +542,7 @@ class ContainerDriver:
         return adopted
 
     async def clean(self, assignment: Assignment) -> None:
-        """Remove the dead container; its output is in the buffer."""
+        """Remove the dead container, unless the next assignment gets it; its output is in the buffer."""
         await self.remove(assignment)
 
     async def remove(self, assignment: Assignment) -> None:
@@ -464,13 +554,17 @@ class ContainerDriver:
             return
         app = assignment.spec.app if assignment.spec.together else ""
         try:
-            for container in await self._engine.containers(assignment.assignment_id):
-                if container.epoch == str(assignment.epoch):
+            gone = {assignment.assignment_id}
+            for container in await self._list_containers(assignment):
+                is_own = container.epoch == str(assignment.epoch) or identity.is_resting(container)
+                if is_own and not (assignment.hands_over and identity.LABEL_SETUP in container.labels):
                     app = container.labels.get(identity.LABEL_APP, app)
+                    gone.add(container.labels[identity.LABEL_ASSIGNMENT])
                     await self._engine.remove(container.container_id)
             has_mounts = any(file.access for file in assignment.spec.files)
             if has_mounts or disk_scratch(assignment.spec):
-                await self._scratch.remove(lambda other: other == assignment.assignment_id)
+                gone -= _list_creators(await self._engine.containers(workload_id=assignment.workload_id))
+                await self._scratch.remove(gone.__contains__)
             if assignment.spec.files and self._filling is not None:
                 await self._filling.tidy()
             if app:
@@ -492,11 +586,20 @@ class ContainerDriver:
                 for assignment in keep()
                 for step in range(len(steps_of(assignment.spec)) + 1)
             }
+            staying = []
             for container in present:
-                is_wanted = (container.assignment_id, container.epoch, container.spec_hash) in wanted
-                if not is_wanted and container.container_id not in self._ends.runs:
+                is_wanted = (container.assignment_id, container.epoch, container.spec_hash) in wanted or (
+                    identity.is_resting(container)
+                    and any(one.keeps_container and identity.is_of_replica(container, one) for one in keep())
+                )
+                if is_wanted or container.container_id in self._ends.runs:
+                    staying.append(container)
+                else:
                     await self._engine.remove(container.container_id)
-            await self._scratch.remove(lambda other: all(kept.assignment_id != other for kept in keep()))
+            used = _list_creators(staying)
+            await self._scratch.remove(
+                lambda other: other not in used and all(kept.assignment_id != other for kept in keep())
+            )
             if apps := await self.networks.known():
                 await self.networks.tidy(apps - {assignment.spec.app for assignment in keep()})
         except SwarmletError as failure:
@@ -570,6 +673,23 @@ def _for_client(assignment: Assignment, body: dict[str, Any]) -> tuple[type[Cont
     from swarmlet.workloads.containers import one_off  # noqa: PLC0415 - rarely needed
 
     return one_off.OneOffRun, one_off.attachable(body, terminal=assignment.spec.one_off.terminal)
+
+
+def _list_creators(containers: Iterable[identity.Found]) -> set[str]:
+    """Return the assignments that created containers, which use the mounted files of those assignments."""
+    return {container.labels.get(identity.LABEL_ASSIGNMENT, "") for container in containers}
+
+
+def _attach_hooks(run: ContainerRun, spec: WorkloadSpec, buffer: LogBuffer) -> HookRunner | None:
+    """Give a container its ``pre_stop`` hooks; return the runner of all its hooks, if it has any."""
+    if spec.one_off or not (spec.container and list_hooks(spec)):
+        return None
+    from swarmlet.workloads.containers.hooks import HookRunner  # noqa: PLC0415 - few containers have any
+
+    hooks = HookRunner(run, spec, buffer)
+    if spec.container.pre_stop:
+        run.before_stop = hooks.stop_after_hooks
+    return hooks
 
 
 def _image_check(job: Job, image: Image) -> HealthCheck | None:

@@ -27,6 +27,7 @@ WATCH_S = 20.0
 RETRY_MAX_S = 5.0
 #: Events that report a container's end, of Docker and of Podman.
 END_EVENTS = ("die", "died", "destroy", "remove")
+_UNSTARTED = "the container engine stopped before the container started"
 
 Spawn = Callable[[Coroutine[Any, Any, None]], asyncio.Task[None]]
 
@@ -161,11 +162,14 @@ class EndWatcher:
             return True
         if state is None:
             run.ended.set_result(_interrupted("the container was removed outside Swarmlet"))
+        elif run.earlier_start and state.get("StartedAt") == run.earlier_start:  # that is its earlier end
+            if run.unsure:
+                run.ended.set_result(_interrupted(_UNSTARTED))
         elif exit_states.has_ended(state):
             outcome = exit_states.read_exit(state, podman=self._engine.podman)
             run.ended.set_result(outcome._replace(unseen=unseen))
         elif run.unsure and state.get("Status") == "created":
-            run.ended.set_result(_interrupted("the container engine stopped before the container started"))
+            run.ended.set_result(_interrupted(_UNSTARTED))
         return True
 
 

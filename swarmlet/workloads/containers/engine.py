@@ -24,13 +24,15 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.engines import usual_sockets
 from swarmlet.model.oci import short_name, untagged
 from swarmlet.model.workload import Resources
-from swarmlet.workloads.containers.async_calls import CALL_S, request_json
+from swarmlet.workloads.containers.async_calls import CALL_S, request_bytes, request_json
 from swarmlet.workloads.containers.blocking_calls import Calls, handshake
 from swarmlet.workloads.containers.engine_errors import GoneError, UnderWayError
 from swarmlet.workloads.containers.features import EngineFeatures
 from swarmlet.workloads.containers.identity import (
     LABEL_ASSIGNMENT,
+    LABEL_NETWORK_OF,
     LABEL_NODE,
+    LABEL_WORKLOAD,
     Found,
     helper_names,
     read_found,
@@ -125,13 +127,15 @@ class Engine:
         """Replace the engine's capabilities until the next connection."""
         self._facts = facts
 
-    async def containers(self, assignment_id: str | None = None) -> list[Found]:
-        """Return this node's containers in any state, or those of one assignment."""
+    async def containers(self, assignment_id: str | None = None, *, workload_id: str = "") -> list[Found]:
+        """Return this node's containers in any state, or those created for one assignment or workload."""
         labels = [f"{LABEL_NODE}={self._node.node_uid}"]
         if assignment_id is not None:
             labels.append(f"{LABEL_ASSIGNMENT}={assignment_id}")
+        if workload_id:
+            labels.append(f"{LABEL_WORKLOAD}={workload_id}")
         # The container for reading an image belongs to no assignment, and must not count as left over.
-        async with contextlib.nullcontext() if assignment_id else self._image_lock:
+        async with contextlib.nullcontext() if labels[1:] else self._image_lock:
             filters = quote(msgspec.json.encode({"label": labels}))
             entries = await self.ask(f"/containers/json?all=1&filters={filters}")
         return [read_found(entry) for entry in entries]
@@ -273,16 +277,24 @@ class Engine:
         return forwarded
 
     async def command(
-        self, container_id: str, command: Sequence[str], *, stdin: bool = False, tty: bool = False
+        self,
+        container_id: str,
+        command: Sequence[str],
+        *,
+        stdin: bool = False,
+        tty: bool = False,
+        settings: Mapping[str, Any] | None = None,
     ) -> str:
-        """Prepare a command in a running container, for the container's user; return the command's id.
+        """Prepare a command in a running container; return the command's id.
+
+        It runs as the container's program does, unless ``settings`` has fields such as ``User``.
 
         Raises:
             SwarmletError: ``SWL-507``: the container does not run.
         """
         body = {"Cmd": command, "Tty": tty, "AttachStdin": stdin, "AttachStdout": True, "AttachStderr": True}
         try:
-            created = await self.ask(f"/containers/{container_id}/exec", "POST", body)
+            created = await self.ask(f"/containers/{container_id}/exec", "POST", {**body, **(settings or {})})
         except GoneError as failure:
             raise error(Code.ENGINE_REFUSED, detail=str(failure)) from failure
         return str(created["Id"])
@@ -341,7 +353,10 @@ class Engine:
         except SwarmletError as refusal:
             if "dependent containers" not in str(refusal):  # Podman, of those that have its network
                 raise
-            for name in (*helper_names(container_id), container_id):
+            guests = (
+                one for one in await self.containers() if one.labels.get(LABEL_NETWORK_OF) == container_id
+            )
+            for name in (*helper_names(container_id), *(one.container_id for one in guests), container_id):
                 await self._remove(name)
 
     async def _remove(self, container_id: str) -> None:
@@ -416,6 +431,18 @@ class Engine:
         path, target = self.place(target)
         with self._noting_loss():
             return await request_json(path, target, method, body=body, limit_s=limit_s)
+
+    async def change_network(self, network: str, action: str, body: Mapping[str, Any]) -> None:
+        """Send ``connect`` or ``disconnect`` for a container to a network; Podman answers with no JSON.
+
+        Raises:
+            GoneError: The network or the container does not exist.
+            SwarmletError: ``SWL-507`` with the engine's message, ``SWL-503`` when it does not answer.
+        """
+        await self.connect()
+        path, target = self.place(f"/networks/{network}/{action}")
+        with self._noting_loss():
+            await request_bytes(path, target, "POST", body=body, limit_s=CALL_S)
 
     async def _blocking(self, work: Callable[[Calls], _T]) -> _T:
         await self.connect()

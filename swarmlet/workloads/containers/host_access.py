@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from datetime import datetime
 from typing import Any, Final
 
+import msgspec
+
 from swarmlet.config.load import in_container
-from swarmlet.errors import SwarmletError
+from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.digest import sha256_hex
 from swarmlet.model.engines import PODMAN_SOCKET
 from swarmlet.model.spec import ENGINE_SOCKET, HostAccess, HostNamespace
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.features import EngineFeatures
 from swarmlet.workloads.containers.run import ContainerRun
+from swarmlet.workloads.containers.storage.volumes import ask_engine
 from swarmlet.workloads.resources.grants import Grant, HostPath
 
 #: Seconds between two checks of the owner's permission, and of the engine's socket.
@@ -45,13 +49,47 @@ def mounts(host: HostAccess, socket: str, facts: EngineFeatures) -> Grant:
     return Grant(places=tuple(places))
 
 
-def with_access(body: dict[str, Any], host: HostAccess, facts: EngineFeatures) -> dict[str, Any]:
-    """Return a create request with the engine's defaults and ``host`` in place of our own restrictions."""
+async def mount_volumes(engine: Engine, host: HostAccess, node: str) -> Grant:
+    """Return the network shares and external volumes of a container; the engine mounts them at its start.
+
+    Raises:
+        SwarmletError: ``SWL-555``: the engine does not have an external volume.
+    """
+    places = []
+    for volume in host.volumes:
+        name = volume.name
+        if volume.type:
+            options = {"type": volume.type, "device": volume.device} | (
+                {"o": volume.options} if volume.options else {}
+            )
+            name = f"swarmlet-mount-{name}-{sha256_hex(msgspec.json.encode(options))[:12]}"
+            if await ask_engine(engine, "GET", f"/volumes/{name}") is None:
+                body = {"Name": name, "Driver": "local", "DriverOpts": options}
+                await ask_engine(engine, "POST", "/volumes/create", body)
+        elif await ask_engine(engine, "GET", f"/volumes/{name}") is None:
+            detail, hint = "the container engine has no volume with that name", f"docker volume create {name}"
+            raise error(Code.DEVICE_MISSING, device=volume.title, node=node, detail=detail, hint=hint)
+        places.append(HostPath(name, volume.path, bind="ro" if volume.read_only else "rw"))
+    return Grant(places=tuple(places))
+
+
+def with_access(
+    body: dict[str, Any], host: HostAccess, facts: EngineFeatures, read_only: Collection[str] = ()
+) -> dict[str, Any]:
+    """Return a create request with the engine's defaults and ``host`` in place of our own restrictions.
+
+    The container may not write to the entries of ``host.devices`` that are in ``read_only``.
+    """
     config = body["HostConfig"]
     options = [option for option in host.security_opt if facts.podman or option not in _UNMASKED]
     devices = (
-        {"PathOnHost": source, "PathInContainer": target or source, "CgroupPermissions": "rwm"}
-        for source, _, target in (device.partition(":") for device in host.devices)
+        {
+            "PathOnHost": source,
+            "PathInContainer": target or source,
+            "CgroupPermissions": "r" if device in read_only else "rwm",
+        }
+        for device in host.devices
+        for source, _, target in [device.partition(":")]
     )
     config = config | {
         "Privileged": host.privileged,
@@ -68,7 +106,7 @@ def with_access(body: dict[str, Any], host: HostAccess, facts: EngineFeatures) -
     if HostNamespace.PID in host.namespaces:  # the host has an init
         config["Init"] = False
     if HostNamespace.UTS in host.namespaces:
-        body = {name: value for name, value in body.items() if name != "Hostname"}
+        body = {name: value for name, value in body.items() if name not in {"Domainname", "Hostname"}}
     return body | {"HostConfig": config}
 
 

@@ -38,6 +38,8 @@ LABEL_BASE = "stratoswarm.base"
 LABEL_APP = "stratoswarm.app"
 LABEL_NAMES = "stratoswarm.names"
 LABEL_NETWORK_OF = "stratoswarm.network-of"
+#: On a container that starts again with its files: the hash of all that an engine cannot change in it.
+LABEL_SETUP = "stratoswarm.setup"
 #: On a socket helper: the uid of its node.
 LABEL_HELPER = "stratoswarm.socket-helper"
 #: ``stop`` on containers that may run only under the lease (``native/host/src/guard/engine.rs``).
@@ -46,6 +48,8 @@ LABEL_ON_PARTITION = "stratoswarm.on-partition"
 #: States of an ended container. Podman before 5.6 reports ``stopped`` until it has cleaned up.
 ENDED = frozenset({"exited", "dead", "stopped"})
 
+#: The end of a container's name: its epoch, and the hash of its specification if its label has another.
+_NAME_END = re.compile(r"-e([0-9]+)-[0-9a-f]{8}(?:\.([0-9a-f]{32}))?\Z")
 _NOT_IN_NAMES = re.compile(r"[^a-zA-Z0-9_.-]+")
 
 
@@ -152,9 +156,12 @@ def aliases_of(assignment: Assignment, names: Sequence[str]) -> list[str]:
 
 
 def read_found(listed: Mapping[str, Any]) -> Found:
-    """Return one entry of the engine's list of containers."""
+    """Return one entry of the engine's list of containers.
+
+    Labels cannot change, so a container that a later assignment has taken over has that one in its name.
+    """
     found_labels = listed.get("Labels") or {}
-    return Found(
+    found = Found(
         container_id=str(listed.get("Id", "")),
         assignment_id=str(found_labels.get(LABEL_ASSIGNMENT, "")),
         epoch=str(found_labels.get(LABEL_EPOCH, "")),
@@ -164,6 +171,26 @@ def read_found(listed: Mapping[str, Any]) -> Found:
         labels=found_labels,
         image_id=str(listed.get("ImageID", "")),
     )
+    named = (
+        _NAME_END.search(next(iter(listed.get("Names") or ()), "")) if LABEL_SETUP in found_labels else None
+    )
+    if named is None or named[1] == found.epoch:
+        return found
+    assignment_id = f"{found.assignment_id.rpartition('.')[0]}.{named[1]}"
+    return found._replace(assignment_id=assignment_id, epoch=named[1], spec_hash=named[2] or found.spec_hash)
+
+
+def is_of_replica(container: Found, assignment: Assignment) -> bool:
+    """Return whether a container belongs to this assignment, or to an earlier one of the same replica."""
+    is_earlier = container.epoch.isdecimal() and int(container.epoch) < assignment.epoch
+    return container.assignment_id == assignment.assignment_id or (
+        is_earlier and container.assignment_id.startswith(f"{assignment.workload_id}.{assignment.replica}.")
+    )
+
+
+def is_resting(container: Found) -> bool:
+    """Return whether a container has ended, and waits with its files for its next start."""
+    return LABEL_SETUP in container.labels and container.state in {"exited", "stopped"}
 
 
 def matches(container: Found, assignment: Assignment) -> bool:

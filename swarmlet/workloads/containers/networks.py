@@ -73,6 +73,30 @@ class ApplicationNetworks:
         """Return the name of an application's network, which no other agent of this engine uses."""
         return _network_name(self._node.node_uid, app)
 
+    def lock_of(self, app: str) -> asyncio.Lock:
+        """Return the lock under which nobody else adds to the networks of an application, or removes them."""
+        return self._locks[app]
+
+    async def create(self, app: str, name: str, settings: Mapping[str, Any]) -> None:
+        """Create a network of an application unless it exists, with further fields of the engine's request.
+
+        Raises:
+            SwarmletError: ``SWL-503``, or ``SWL-507`` when the engine cannot create the network.
+        """
+        labels = {LABEL_CLUSTER: self._node.cluster_id, LABEL_NODE: self._node.node_uid, LABEL_APP: app}
+        if not (await self._engine.connect()).bridge:
+            raise error(
+                Code.ENGINE_REFUSED,
+                detail=f"the app {app} needs a network, but this engine has no bridge networking",
+            )
+        try:
+            async with self._making:
+                await self._make(name, labels, settings)
+        except SwarmletError as refusal:
+            if not _NO_RANGE.search(str(refusal.fields.get("detail"))):
+                raise
+            raise error(Code.ENGINE_REFUSED, detail=_NO_RANGE_LEFT) from refusal
+
     @contextlib.asynccontextmanager
     async def joined(self, assignment: Assignment, together: Together) -> AsyncIterator[dict[str, Any]]:
         """Yield the fields that put a container into its application's network, while it is created.
@@ -92,28 +116,20 @@ class ApplicationNetworks:
         Raises:
             SwarmletError: ``SWL-503``, or ``SWL-507`` when the engine cannot create the network.
         """
-        labels = {LABEL_CLUSTER: self._node.cluster_id, LABEL_NODE: self._node.node_uid, LABEL_APP: app}
         async with self._locks[app]:
-            if not (await self._engine.connect()).bridge:
-                raise error(
-                    Code.ENGINE_REFUSED,
-                    detail=f"the app {app} needs a network, but this engine has no bridge networking",
-                )
-            try:
-                async with self._making:
-                    await self._make(self.name_of(app), labels)
-            except SwarmletError as refusal:
-                if not _NO_RANGE.search(str(refusal.fields.get("detail"))):
-                    raise
-                raise error(Code.ENGINE_REFUSED, detail=_NO_RANGE_LEFT) from refusal
+            await self.create(app, self.name_of(app), {})
             yield
 
     def endpoint(self, app: str, address: str | None, aliases: Sequence[str] = ()) -> dict[str, Any]:
         """Return the ``NetworkingConfig`` of a container in the network of an application."""
+        return {"EndpointsConfig": {self.name_of(app): self.build_endpoint(address, aliases)}}
+
+    def build_endpoint(self, address: str | None, aliases: Sequence[str]) -> dict[str, Any]:
+        """Return the settings of a container in one network; without ``address`` the engine chooses it."""
         fixed: dict[str, Any] = {"IPAMConfig": {"IPv4Address": address}} if address else {}
         if address and self._engine.podman:  # it announces no new MAC, and neighbours keep the old for 30 s
             fixed["MacAddress"] = "02:42:" + bytes(map(int, address.split("."))).hex(":")
-        return {"EndpointsConfig": {self.name_of(app): {"Aliases": list(aliases), **fixed}}}
+        return {"Aliases": list(aliases), **fixed}
 
     async def container_of(self, app: str, name: str, replica: int | None = None) -> str | None:
         """Return the id of a running container that has a name in an application; by default any replica."""
@@ -133,8 +149,36 @@ class ApplicationNetworks:
                     if all(LABEL_HELPER in (container["Labels"] or {}) for container in present):
                         for helper in present:
                             await self._engine.remove(helper["Id"])
-                        self._recent.pop(app, None)
+                        self._recent.pop(name, None)
                         await self._engine.ask(f"/networks/{name}", "DELETE")
+                with contextlib.suppress(SwarmletError, GoneError):
+                    for network in await self.list_separate(app):
+                        if not await containers_in(self._engine, network["Name"]):
+                            self._recent.pop(network["Name"], None)
+                            await self._engine.ask(f"/networks/{network['Name']}", "DELETE")
+
+    async def list_separate(self, app: str) -> list[Any]:
+        """Return the networks that an application has beside the one with its name."""
+        filters = _filters(label=[f"{LABEL_NODE}={self._node.node_uid}", f"{LABEL_APP}={app}"])
+        networks = await self._engine.ask(f"/networks?filters={filters}")
+        return [network for network in networks if network["Name"] != self.name_of(app)]
+
+    async def choose_address(
+        self, name: str, assignment: Assignment, pool: str, reserved: Collection[str]
+    ) -> str | None:
+        """Return the address of a replica in a network, from ``pool`` or else the whole subnet.
+
+        It is the same at each start, unless another container has it; ``None`` if the engine has to choose.
+        """
+        network = await self._engine.ask(f"/networks/{name}")
+        if not pool and LABEL_RANGE not in (network["Labels"] or {}):
+            return None
+        replica = f"{assignment.spec.name}/{assignment.replica}"
+        taken = await self._list_taken(name, assignment, replica)
+        address = address_of(replica, pool or read_subnets([network])[0], {*taken, *reserved})
+        if address and self._engine.podman:
+            self._recent[name].append((address, replica))
+        return address
 
     async def known(self) -> frozenset[str]:
         """Return the applications that have a network on this node."""
@@ -156,19 +200,21 @@ class ApplicationNetworks:
             return None
         replica = "" if assignment is None else f"{assignment.spec.name}/{assignment.replica}"
         taken = await self.taken(app, assignment, replica)
-        address = address_of(replica, _subnets([network])[0], {*taken, *reserved})
+        address = address_of(replica, read_subnets([network])[0], {*taken, *reserved})
         if address and self._engine.podman:
-            self._recent[app].append((address, replica))
+            self._recent[self.name_of(app)].append((address, replica))
         return address
 
     async def subnet(self, app: str) -> str:
         """Return the IPv4 subnet of an application's network."""
-        subnets = _subnets([await self._engine.ask(f"/networks/{self.name_of(app)}")])
+        subnets = read_subnets([await self._engine.ask(f"/networks/{self.name_of(app)}")])
         return next(subnet for subnet in subnets if ":" not in subnet)
 
     async def taken(self, app: str, own: Assignment | None = None, replica: str = "") -> set[str | None]:
         """Return the addresses of the containers in a network, except those of one replica."""
-        name = self.name_of(app)
+        return await self._list_taken(self.name_of(app), own, replica)
+
+    async def _list_taken(self, name: str, own: Assignment | None, replica: str) -> set[str | None]:
         endpoints = [
             container["NetworkSettings"]["Networks"].get(name) or {}
             for container in await containers_in(self._engine, name)
@@ -178,29 +224,31 @@ class ApplicationNetworks:
         return {
             *(endpoint.get("IPAddress") for endpoint in endpoints),
             *((endpoint.get("IPAMConfig") or {}).get("IPv4Address") for endpoint in endpoints),
-            *(address for address, holder in self._recent.get(app, ()) if holder != replica),
+            *(address for address, holder in self._recent.get(name, ()) if holder != replica),
         }
 
-    async def _make(self, name: str, labels: Mapping[str, str]) -> None:
+    async def _make(self, name: str, labels: Mapping[str, str], settings: Mapping[str, Any]) -> None:
         """Create a network unless it exists."""
         networks = await self._engine.ask("/networks")
         if any(network["Name"] == name for network in networks):
             return
-        body = {"Name": name, "Driver": "bridge", "Labels": dict(labels), "CheckDuplicate": True}
+        body = {"Name": name, "Driver": "bridge", "Labels": dict(labels), "CheckDuplicate": True, **settings}
         # Docker's setting  mtu  holds for its default bridge alone.
         usual = next((network["Options"] or {} for network in networks if network["Name"] == "bridge"), {})
         if not self._engine.podman and usual.get(_MTU, "1500") != "1500":
             body["Options"] = {_MTU: usual[_MTU]}
         refused: list[str] = []  # the engine does not list a network that it is still creating
-        for _ in range(0 if self._engine.podman else _TRIES):
+        for _ in range(0 if self._engine.podman or "IPAM" in settings else _TRIES):
             ranges = {(network["Labels"] or {}).get(LABEL_RANGE, "") for network in networks} - {""}
             if not ranges:  # the engine chooses a range that this machine does not use
                 await self._engine.ask("/networks/create", "POST", body)
-                ranges = {*_subnets([await self._engine.ask(f"/networks/{name}")])}
+                ranges = {*read_subnets([await self._engine.ask(f"/networks/{name}")])}
                 if free_subnet(ranges, ()) is None:
                     return
                 await self._engine.ask(f"/networks/{name}", "DELETE")
-            if (part := free_subnet(ranges, [*_subnets(networks), *refused, *interfaces.routed()])) is None:
+            if (
+                part := free_subnet(ranges, [*read_subnets(networks), *refused, *interfaces.routed()])
+            ) is None:
                 break
             if await self._make_part(body, part):
                 return
@@ -274,7 +322,8 @@ def address_of(replica: str, subnet: str, taken: Collection[str | None]) -> str 
     return next((address for address in addresses if address not in taken), None)
 
 
-def _subnets(networks: Iterable[Mapping[str, Any]]) -> list[str]:
+def read_subnets(networks: Iterable[Mapping[str, Any]]) -> list[str]:
+    """Return the subnets of networks as the engine lists them."""
     configs = (config for network in networks for config in (network.get("IPAM") or {}).get("Config") or ())
     return [str(config["Subnet"]) for config in configs if config.get("Subnet")]
 

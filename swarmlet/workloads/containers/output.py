@@ -7,6 +7,7 @@ log has that output, and is read from where the reading broke off. The output ge
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import datetime
@@ -18,6 +19,8 @@ from swarmlet.workloads.containers.run import ContainerRun
 from swarmlet.workloads.containers.stream import EngineStreamError, read_messages, read_output
 from swarmlet.workloads.logs.output import STDERR, LogBuffer
 from swarmlet.workloads.logs.output_rate import Pace
+
+logger = logging.getLogger(__name__)
 
 #: Lines of output that are read again from an adopted container.
 ADOPTED_LINES = 2000
@@ -59,6 +62,10 @@ class Output:
         self._pace = Pace()
         self._breaks = link.breaks
         self._told = ""
+        #: The Unix time before which the log has only earlier runs of the container.
+        self._began = self._now() if run.earlier_start else 0.0
+        #: Whether a stream failed, so that the log may have output that was not read.
+        self._has_gap = False
 
     async def from_start(self, listening: asyncio.Event) -> None:
         """Read the output of a container before its start; set ``listening`` once no output can be missed.
@@ -69,7 +76,8 @@ class Output:
         try:
             await self._copy("attach?stream=1&stdout=1&stderr=1", "POST", listening=listening)
         except EngineStreamError as failure:
-            self._tell(f"output may be missing here: {failure}")
+            logger.debug("cannot attach to a container, so its log is read instead: %s", failure)
+            self._has_gap = True
         listening.set()
         await self._go_on()
 
@@ -94,12 +102,13 @@ class Output:
         """Read the rest from the log whenever a stream ends before the container does."""
         while True:
             await asyncio.wait([self._ended], timeout=SETTLE_S)
-            if self._ended.done() and self._link.breaks == self._breaks:
+            if self._ended.done() and self._link.breaks == self._breaks and not self._has_gap:
                 return
             if not self._link.up.is_set():
                 self._tell(AWAY)
                 await self._link.up.wait()
-            self._breaks = self._link.breaks
+            # Only a log that is read after the end is known to be whole.
+            self._breaks, self._has_gap = self._link.breaks, self._has_gap and not self._ended.done()
             try:
                 await self._catch_up()
             except EngineStreamError as failure:
@@ -109,7 +118,8 @@ class Output:
 
     async def _catch_up(self) -> None:
         """Read the unread part of the log, then follow the log from there."""
-        log = f"logs?stdout=1&stderr=1&since={self._place.since(self._now())}"
+        since = f"{max(self._place.since(self._now()), self._began):.6f}"
+        log = f"logs?stdout=1&stderr=1&since={since}"
         async with self._engine.stream(f"{self._container_path}/{log}&timestamps=1") as reader:
             messages = [read_message(*message) async for message in read_messages(reader)]
         self._told = ""

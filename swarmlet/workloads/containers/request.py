@@ -25,6 +25,7 @@ from swarmlet.model.spec import (
     Port,
 )
 from swarmlet.model.workload import Assignment, Resources, WorkloadSpec, image_of
+from swarmlet.model.workload_rights import has_root_hook
 from swarmlet.workloads.containers.features import EngineFeatures
 from swarmlet.workloads.containers.identity import LABEL_LACKS, LABEL_NETWORK_OF, hostname_of, labels
 from swarmlet.workloads.containers.images.user_and_paths import Folder, Places
@@ -100,7 +101,7 @@ def create_body(
         "HostConfig": _host_config(job, facts, places, grant)
         | _options(options)
         | ({"PortBindings": bindings} if bindings else {})
-        | _given(grant, facts)
+        | _given(grant, facts, options)
         | ({} if spec.network is Network.DEFAULT else {"NetworkMode": spec.network.value}),
         **_start(options, hostname_of(job.assignment)),
         **({"StopSignal": spec.stop_signal} if spec.stop_signal else {}),
@@ -110,9 +111,11 @@ def create_body(
 
 def in_network_of(body: dict[str, Any], container_id: str) -> dict[str, Any]:
     """Return a create request for the network of another container, which decides about names and ports."""
-    closed = {"ExtraHosts", "PortBindings", "Sysctls"}
+    closed = {"Dns", "DnsOptions", "DnsSearch", "ExtraHosts", "PortBindings", "Sysctls"}
     host = {name: value for name, value in body["HostConfig"].items() if name not in closed}
-    own = {name: value for name, value in body.items() if name not in {"ExposedPorts", "Hostname"}}
+    own = {
+        name: value for name, value in body.items() if name not in {"Domainname", "ExposedPorts", "Hostname"}
+    }
     body["Labels"][LABEL_NETWORK_OF] = container_id
     return own | {"HostConfig": host | {"NetworkMode": f"container:{container_id}"}}
 
@@ -123,14 +126,16 @@ def _start(options: ContainerOptions, hostname: str | None) -> dict[str, Any]:
         "Entrypoint": list(options.entrypoint),
         "WorkingDir": options.directory,
         "Hostname": hostname,
+        "Domainname": options.domain,
     }
     cleared: dict[str, Any] = {"Entrypoint": []} if options.no_entrypoint else {}
     return cleared | {name: value for name, value in start.items() if value}
 
 
 def _options(options: ContainerOptions) -> dict[str, Any]:
-    """Return the shared memory and the further host names of a container."""
-    config: dict[str, Any] = {}
+    """Return the shared memory, the resolver and the further host names of a container."""
+    resolver = {"Dns": options.dns, "DnsSearch": options.dns_search, "DnsOptions": options.dns_opt}
+    config: dict[str, Any] = {name: list(values) for name, values in resolver.items() if values}
     if options.shm_mb is not None:
         config["ShmSize"] = options.shm_mb * 1_000_000
     if options.hosts:
@@ -156,7 +161,7 @@ def _target(port: Port) -> str:
     return f"{port.port}/{'udp' if port.is_udp else 'tcp'}"
 
 
-def _given(grant: Grant, facts: EngineFeatures) -> dict[str, Any]:
+def _given(grant: Grant, facts: EngineFeatures, asked: ContainerOptions) -> dict[str, Any]:
     """Return the options for the resources that the node grants a container."""
     mounts = [
         {
@@ -177,12 +182,12 @@ def _given(grant: Grant, facts: EngineFeatures) -> dict[str, Any]:
         {
             "PathOnHost": device.path,
             "PathInContainer": device.target or device.path,
-            "CgroupPermissions": "rw",
+            "CgroupPermissions": "r" if device.read_only else "rw",
         }
         for device in grant.devices
     ]
     granted = (*(device.gid for device in grant.devices), *(place.group for place in grant.places))
-    groups = {str(gid) for gid in granted if gid is not None}
+    groups = {str(gid) for gid in granted if gid is not None} | {*asked.group_add}
     options = {
         "Mounts": mounts,
         "Binds": [
@@ -218,7 +223,7 @@ def _scratch(path: str, user: str, facts: EngineFeatures, spec: WorkloadSpec) ->
 def _added(spec: WorkloadSpec, places: Places) -> list[str]:
     """Return the capabilities that a container has beside none."""
     options = spec.container or ContainerOptions()
-    added = ROOT_CAPABILITIES if places.is_root else (_FILE_CAPABILITY,)
+    added = ROOT_CAPABILITIES if places.is_root or has_root_hook(spec) else (_FILE_CAPABILITY,)
     granted = (*added, *(NETWORK_CAPABILITIES if options.net_admin else ()))
     return [name for name in granted if {name, "ALL"}.isdisjoint(options.cap_drop)]
 

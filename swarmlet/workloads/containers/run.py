@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from swarmlet.errors import Code, SwarmletError, error
@@ -66,6 +66,12 @@ class ContainerRun:
         self.unsure = False
         #: Whether the container was started; it may have ended since.
         self.is_started = False
+        #: For a container that starts again: ``StartedAt`` of its earlier run.
+        self.earlier_start = ""
+        #: Runs in place of the stop signal, and sends it.
+        self.before_stop: Callable[[], Awaitable[None]] | None = None
+        #: Why the agent has ended the container as failed.
+        self._failure = ""
         #: Called when the program fails soon after its start for lack of root's rights.
         self.lacked_root: Callable[[], Awaitable[None]] | None = None
         self._is_interrupted = False
@@ -90,6 +96,8 @@ class ContainerRun:
         if self.output is not None:
             await asyncio.wait([self.output], timeout=DRAIN_S)
             self.output.cancel()
+        if self._failure:
+            return Exit(code=1, detail=self._failure)
         unstarted = self.unstarted() if outcome.code in exit_states.UNSTARTED_CODES else None
         if unstarted is not None:
             return outcome.never_ran(await self.true_cause(unstarted))
@@ -110,13 +118,15 @@ class ContainerRun:
             self._addresses[port, udp] = address
         return address
 
-    async def try_inside(self, command: tuple[str, ...], buffer: LogBuffer) -> Exit:
-        """Run a command within the container; return how it ended."""
+    async def try_inside(
+        self, command: tuple[str, ...], buffer: LogBuffer, settings: Mapping[str, Any] | None = None
+    ) -> Exit:
+        """Run a command within the container, with ``settings`` such as ``User``; return how it ended."""
         if self._inside is None:
             from swarmlet.workloads.containers.commands import Inside  # noqa: PLC0415 - rarely needed
 
             self._inside = Inside(self._engine, self.container_id, self._gate)
-        return await self._inside.run(command, buffer)
+        return await self._inside.run(command, buffer, settings)
 
     async def used(self, _machine: Callable[[int], Measure | None]) -> Measure | None:
         """Return the usage that the engine reports for the container."""
@@ -224,17 +234,28 @@ class ContainerRun:
         self._gate.open()
 
     async def terminate(self) -> None:
-        """Send the signal that the image names, SIGTERM by default."""
+        """Send the signal that the image names, SIGTERM by default; ``pre_stop`` hooks run first."""
         if self.paused_until == math.inf:
             await self.resume()
-        await self._signal(self._stop_signal)
+        await (self.before_stop() if self.before_stop else self._signal(self._stop_signal))
 
     async def end(self) -> None:
-        """End the container, by force if it does not heed the signal."""
-        self._is_interrupted = True
+        """End the container as interrupted, without its hooks."""
+        self._is_interrupted, self.before_stop = True, None
         await self.terminate()
-        await asyncio.wait([self.ended], timeout=GRACE_S)
-        await self.kill()
+        await self._kill_after(GRACE_S)
+
+    async def stop(self, grace_s: float, failure: str = "") -> None:
+        """Send the stop signal, and kill the container after ``grace_s``; with ``failure`` it has failed."""
+        self._failure = failure
+        await self._signal(self._stop_signal)
+        await self._kill_after(grace_s)
+
+    async def _kill_after(self, grace_s: float) -> None:
+        await asyncio.wait([self.ended], timeout=grace_s)
+        # The same container may have started again by now.
+        if not self.ended.done():
+            await self.kill()
 
     async def kill(self) -> None:
         """Kill the container at once."""

@@ -84,6 +84,12 @@ class Reordered(Event, frozen=True):
     order: StartOrder
 
 
+class HandsOver(Event, frozen=True):
+    """Whether the container of the replica stays after its end, for the next assignment."""
+
+    is_wanted: bool
+
+
 class StopDue(Event, frozen=True):
     """The stopping replicas that depend on this one have ended."""
 

@@ -23,6 +23,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind
@@ -54,7 +55,7 @@ def _phases(*phases: Phase) -> frozenset[Phase]:
 #: Phases after a run of a schedule: the next run is due already, or later.
 _NEXT_RUN = (Phase.WAITING, Phase.RESTING)
 
-#: phase -> event -> phases that may follow. Acknowledged, Relisted and Reordered never move a replica.
+#: phase -> event -> phases that may follow. The events of the loop below never move a replica.
 TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
     Phase.ADOPTING: {
         ev.Adopted: _phases(Phase.RUNNING, Phase.STOPPING),
@@ -146,6 +147,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
 for _phase, _row in TABLE.items():
     _row[ev.Acknowledged] = _phases(_phase)
     _row[ev.Reordered] = _phases(_phase)
+    _row[ev.HandsOver] = _phases(_phase)
     _row[ev.Relisted] = _phases(_phase)
     _row[ev.Renewed] = _phases(_phase, *(_NEXT_RUN if _phase is Phase.RESTING else ()))
 
@@ -495,6 +497,10 @@ def _reordered(replica: Replica, event: ev.Reordered, _now: Now) -> Step:
     return replace(replica, assignment=replace(replica.assignment, order=event.order)), ()
 
 
+def _hands_over(replica: Replica, event: ev.HandsOver, _now: Now) -> Step:
+    return replace(replica, assignment=replace(replica.assignment, hands_over=event.is_wanted or UNSET)), ()
+
+
 def _acknowledged(replica: Replica, event: ev.Acknowledged, _now: Now) -> Step:
     acknowledged = max(replica.acknowledged, min(event.sequence, replica.sequence))
     after = replace(replica, acknowledged=acknowledged)
@@ -531,6 +537,7 @@ _HANDLERS: dict[type[ev.Event], Callable[[Replica, Any, Now], Step]] = {
     ev.Dropped: _dropped,
     ev.Relisted: _relisted,
     ev.Reordered: _reordered,
+    ev.HandsOver: _hands_over,
     ev.StopDue: lambda replica, _event, _now: transitions.signal(replica),
     ev.LeaseLapsed: lambda replica, _event, now: transitions.lapse(replica, now),
     ev.Acknowledged: _acknowledged,

@@ -73,7 +73,8 @@ def reconcile(
     """
     listed = {Key(item.assignment_id, item.epoch): item for item in desired.assignments}
     drops = _unlisted(replicas, listed) if desired.full else _removed(replicas, desired.removed)
-    ends = [Send(key, ev.Dropped(DROPPED)) for key in drops]
+    ends = [Send(key, ev.HandsOver(is_wanted=False)) for key in drops if replicas[key].assignment.hands_over]
+    ends += (Send(key, ev.Dropped(DROPPED)) for key in drops)
     changes: list[Order] = []
     takes: list[Order] = []
     lanes = _lanes(replicas, listed.values())
@@ -153,6 +154,8 @@ def _update(replica: Replica, assignment: Assignment) -> Iterator[Order]:
     if replica.leaving:
         yield Send(replica.key, ev.Relisted())
     if assignment.stop and not replica.ended and replica.ending is None:
+        if assignment.hands_over:
+            yield Send(replica.key, ev.HandsOver(is_wanted=True))
         yield Send(replica.key, ev.StopAsked(STOPPED))
 
 

@@ -9,6 +9,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind
+from swarmlet.model.container_setup import PRE_STOP_S
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import OnPartition
 from swarmlet.workloads.exit_reasons import Exit, shell_code
@@ -146,6 +147,8 @@ def terminate(replica: Replica, now: Now) -> Step:
 def signal(replica: Replica) -> Step:
     """Send a stopping replica its signal, and start its grace."""
     grace = min(max(replica.assignment.spec.stop_grace_s, 0.0), GRACE_MAX_S)
+    if (options := replica.assignment.spec.container) and options.pre_stop:
+        grace += PRE_STOP_S  # the container's run keeps the grace itself, from the end of its hooks on
     if replica.suspended and (replica.ending is None or replica.outlasts):
         grace = min(grace, LAPSE_GRACE_S)
     timer = ev.SetTimer(ev.Timer.GRACE, replica.attempt, grace)

@@ -47,7 +47,8 @@ class DeviceProvider:
         if not spec.devices:
             return Grant()
         files = await asyncio.to_thread(self._files, spec)
-        grant = await asyncio.to_thread(self._find, spec.devices, by_engine=spec.kind.needs_engine)
+        read_only = spec.container.read_only_devices if spec.container else ()
+        grant = await asyncio.to_thread(self._find, spec.devices, read_only, by_engine=spec.kind.needs_engine)
         self._granted[job.assignment.assignment_id] = files
         return grant._replace(labels={LABEL: msgspec.json.encode(files).decode()})
 
@@ -70,10 +71,11 @@ class DeviceProvider:
                     numbered.add((file.path, os.stat(file.path).st_rdev))  # noqa: PTH116 - the path is text
         return files
 
-    def _find(self, wanted: tuple[str, ...], *, by_engine: bool) -> Grant:
+    def _find(self, wanted: tuple[str, ...], read_only: tuple[str, ...], *, by_engine: bool) -> Grant:
         env: dict[str, str] = {}
         by_place: dict[str, Device] = {}
-        for device in map(asked, wanted):
+        for entry in wanted:
+            device = asked(entry)
             name, lookup = self._look_up(device, by_engine=by_engine)
             if not lookup.files:
                 hint, detail = lookup.fix, lookup.trouble
@@ -86,6 +88,7 @@ class DeviceProvider:
                     path := as_engine_knows(file.path) if by_engine else file.path,
                     group_of(file),
                     "" if place in {file.path, path} else place,
+                    entry in read_only,
                 )
                 for place, file in places.items()
             ]

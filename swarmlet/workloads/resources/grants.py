@@ -50,17 +50,19 @@ class HostPath(NamedTuple):
 
 
 class Device(NamedTuple):
-    """A device of this machine that a replica may read and write.
+    """A device of this machine that a replica may use.
 
     Attributes:
         path: Its path on this machine.
         gid: The group that it belongs to.
         target: Its path in a container, if that is another one.
+        read_only: Whether a container may only read it.
     """
 
     path: str
     gid: int | None = None
     target: str = ""
+    read_only: bool = False
 
 
 class Grant(NamedTuple):

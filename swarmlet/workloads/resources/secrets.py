@@ -7,6 +7,7 @@
 
 A process reads its secrets at that path. A container has ``secrets`` mounted, so no other user may pass the
 outer directory. Because of the random part, an engine that does not see this memory finds nothing to mount.
+A container that starts again mounts the path of its first start, which is then a link to the new directory.
 """
 
 from __future__ import annotations
@@ -41,6 +42,8 @@ logger = logging.getLogger("swarmlet.workloads.secrets")
 #: The directory of secrets inside containers, as with other engines.
 INSIDE = "/run/secrets"
 VARIABLE = "SWARM_SECRETS"
+#: The label with the name of the outer directory that a container mounts.
+_LABEL = "stratoswarm.secrets"
 _SHARED = "/dev/shm"  # noqa: S108 - a directory of our own in it
 #: In memory, open to all users on Debian and its like, and not emptied at a logout.
 _LASTING = "/run/lock"
@@ -95,8 +98,9 @@ class Secrets:
             HostPath(f"{path}/{_name_of(file)}", file.removeprefix("./")) for file in files if "/" in file
         ]
         inside = INSIDE if spec.kind.needs_engine else ""
+        labels = {_LABEL: Path(path).parent.name} if spec.kind.needs_engine else {}
         whole = HostPath(path, inside, relabel=spec.kind.needs_engine)
-        return Grant({VARIABLE: inside or path}, (whole, *places), secret_env=variables)
+        return Grant({VARIABLE: inside or path}, (whole, *places), labels=labels, secret_env=variables)
 
     async def login(self, job: Job) -> str | None:
         """Return the login for the registry of a container's image, as engines accept it; it is not stored.
@@ -146,7 +150,7 @@ class Secrets:
     # ---- on a thread
 
     def _files(self, assignment_id: str) -> list[Path]:
-        own = (path for name, path in self._directories() if name == assignment_id)
+        own = (path for name, path in self._directories() if name == assignment_id and not path.is_symlink())
         return [file for path in own for file in path.glob("secrets/**/*")]
 
     def _open(self, job: Job, sealed: Mapping[Secret, bytes]) -> str:
@@ -166,6 +170,13 @@ class Secrets:
         if job.uid is not None:
             os.chown(outer, job.uid, job.uid)
         self._written[assignment_id] = self._files(assignment_id)
+        if is_safe_name(mounted := job.earlier.get(_LABEL, "")):
+            link = outer.with_name(mounted)
+            with self._directory_lock:
+                _remove_tree(link)
+                link.unlink(missing_ok=True)
+                link.symlink_to(outer.name)
+            return str(link / inner.name)
         return str(inner)
 
     def _make(self, job: Job) -> Path:
@@ -264,7 +275,8 @@ class Secrets:
         homes = (Path(place, self._name) for place in (_LASTING, *_places()))
         with self._directory_lock:  # a unit may close /run/user, and pathlib raises for what is closed
             paths = [path for home in homes if os.path.isdir(home) for path in home.iterdir()]  # noqa: PTH112
-        return [(path.name.rpartition(".")[0], path) for path in paths]
+            # A link belongs to the replica of its directory.
+            return [(os.path.realpath(path).rpartition("/")[2].rpartition(".")[0], path) for path in paths]
 
     def _remove(self, assignment_ids: set[str]) -> None:
         """Remove the directories of some assignments."""
@@ -273,6 +285,8 @@ class Secrets:
         for name, path in self._directories():
             if name in assignment_ids:
                 _remove_tree(path)
+                with contextlib.suppress(OSError):  # only a link is still there
+                    path.unlink()
         for place in (_LASTING, *_places()):
             with self._directory_lock, contextlib.suppress(OSError):  # it is not empty, or does not exist
                 Path(place, self._name).rmdir()

@@ -23,10 +23,11 @@ from msgspec.structs import replace
 
 from swarmlet import _native
 from swarmlet.clock import Clock
-from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.model.folders import share_command
 from swarmlet.model.spec import Access, File, Volume
 from swarmlet.model.volume_paths import SINGLE_FILE, declared_volumes
-from swarmlet.model.volumes import Kept, Key, Verified, key_of
+from swarmlet.model.volumes import Kept, Key, Verified, describe_other_kind, key_of
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.driver_protocol import Job, NotYetError
 from swarmlet.workloads.persistence.eviction import used_below
@@ -115,6 +116,10 @@ class EngineVolumes(Protocol):
         """Bring what has changed in the folder that a volume follows; return its note, and a warning."""
         ...
 
+    async def has_files_at(self, path: str, image: str) -> bool:
+        """Return whether the engine's machine has a folder with any entry at a path; any image will do."""
+        ...
+
     async def directory_of(self, name: str) -> str:
         """Return the path of a volume on the engine's machine."""
         ...
@@ -179,6 +184,7 @@ class Volumes:
 
         Raises:
             NotYetError: ``SWL-589``: a volume that replicas have used is not there.
+            SwarmletError: ``SWL-608``: a process asks for the volume of a container, or the reverse.
         """
         spec = job.assignment.spec
         declared = declared_volumes(spec, job.declared)
@@ -190,12 +196,38 @@ class Volumes:
             is_needed = spec.kind.needs_engine or not self._known.get(key, _NEW).engine
             if is_needed and await self._is_lost(key):
                 raise _lost(key)
+            if await asyncio.to_thread(self._is_of_other_kind, key, in_engine=spec.kind.needs_engine):
+                raise invalid_request(*describe_other_kind(spec, key[2]))
         places = [await self._mount(spec, volume, key) for volume, key in wanted]
         files = dict.fromkeys(self._known[key].engine for volume, key in wanted if volume.file)
         places += (HostPath(name, f"{_HELD_AT}{number}") for number, name in enumerate(files))
         names = [volume.name for volume in declared]
         self._take(job.assignment, names)
         return Grant(places=tuple(places), labels={LABEL: ",".join(names)} if names else {})
+
+    def _is_of_other_kind(self, key: Key, *, in_engine: bool) -> bool:
+        """Return whether only processes have written to a container's volume, or the reverse. Blocks."""
+        about, data = self._known.get(key), self._place(key) / _DATA
+        if about is None or not about.has_data or key in self._lost:
+            return False
+        if in_engine:
+            return not about.engine and data.is_dir() and any(data.iterdir())
+        return bool(about.engine) and not data.is_dir()
+
+    async def refuse_hiding(self, job: Job, image: str, node: str) -> None:
+        """Refuse to create a volume in place of a folder that has files on this node.
+
+        Raises:
+            SwarmletError: ``SWL-641``.
+        """
+        spec = job.assignment.spec
+        for volume in spec.volumes:
+            path, is_new = volume.host_path, key_of(spec, job.assignment.replica, volume) not in self._known
+            if path and is_new and await self._engine.has_files_at(path, image):
+                command = share_command(path)
+                raise error(
+                    Code.HOST_DATA_UNSHARED, path=path, node=node, workload=spec.name, command=command
+                )
 
     async def _mount(self, spec: WorkloadSpec, volume: Volume, key: Key) -> HostPath:
         target, writable = volume.path.strip("/"), not volume.read_only

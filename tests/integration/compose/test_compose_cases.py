@@ -49,7 +49,7 @@ PRINTED = {
 }
 
 #: What the answer to ``never`` says, by line.
-REFUSED = {5: "privileged", 6: "host-network", 8: "socket", 9: "metrics", 10: "net-admin", 11: "is ignored"}
+REFUSED = {5: "privileged", 6: "host-network", 8: "socket", 9: "metrics", 10: "net-admin", 11: "sandbox"}
 
 
 class Device(NamedTuple):

@@ -15,7 +15,6 @@ import pytest
 import yaml
 
 from swarmlet.manifests.compose import keys
-from swarmlet.manifests.compose.differences import Difference
 from swarmlet.workloads.containers.identity import LABEL_APP, LABEL_NAMES
 from tests.fakes.images import shell_image
 from tests.fakes.waiting import MANY_CONTAINERS_S
@@ -65,14 +64,9 @@ def test_the_files_have_every_key_of_a_service() -> None:
 def test_each_key_that_needs_a_special_machine_is_refused_or_a_row() -> None:
     result = converted(FILES / "special.yaml")
     assert [notice for notice in result.lost if not is_row(notice)] == []
+    applied = {"image", "build", "devices", "post_start", "pre_stop"}
     told = {key_of(notice) for notice in (*result.lost, *result.faults)}
-    assert services_of("special.yaml")["special"].keys() - told == {"image", "build"}
-
-
-def test_groups_are_warned_of_also_beside_devices(tmp_path: Path) -> None:
-    file = tmp_path / "compose.yaml"
-    file.write_text("services: {player: {image: player, devices: [/dev/dri], group_add: [1000]}}")
-    assert Difference.GROUPS.text in [notice.text for notice in converted(file).lost]
+    assert services_of("special.yaml")["special"].keys() - told == applied
 
 
 @pytest.fixture
@@ -102,10 +96,11 @@ def test_containers_are_those_of_compose_but_for_the_rows_of_the_table(project: 
     world.start_coordinator()
     world.device("pi-1", token=world.token("--allow", "docker"))
     world.wait_state("pi-1", "ready")
-    done = world.stratoswarm("deploy", str(project), "--detach")
+    done = world.stratoswarm(
+        "deploy", str(project), "--detach", "--no-adopt", "--without", "extra_hosts,mac_address"
+    )
     assert done.returncode == 0, done.stderr
     assert [notice for notice in notices if notice.text.partition("  ")[0] not in done.stderr] == []
-    assert Difference.DOLLAR.text in done.stderr
     unset = ("services.empty", "services.nulls", "services.falses", "services.zeros", "services.inner-zeros")
     found += [str(notice) for notice in notices if notice.path.startswith(unset)]
 

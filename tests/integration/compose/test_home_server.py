@@ -408,7 +408,7 @@ volumes: {{data: }}
 """,
     )
     without = re.findall(r"--without (\S+)", home.stratoswarm("deploy", folder).stderr)
-    assert without == ["updater"]
+    assert without == ["volumes"], "only the mount"
     for _ in range(2):
         home.stratoswarm_ok("deploy", folder, "--without", "updater")
         says(home, "site", "ready")

@@ -125,11 +125,11 @@ def test_a_build_is_refused_where_nothing_builds() -> None:
 
 
 def test_a_look_alike_is_named_in_a_refusal_and_in_no_warning() -> None:
-    bundle = loaded(WEB % "domainname: a\u2013b, restart: on\u2013failure")
+    bundle = loaded(WEB % "cpuset: 0\u20131, restart: on\u2013failure")
     assert bundle.warnings == [
         (
-            "compose.yaml:1 services.web.domainname is ignored: to set a domain, write the fully qualified "
-            "name in  hostname"
+            "compose.yaml:1 services.web.cpuset is ignored: services share all CPUs equally. To limit a "
+            "service, write  cpus: 0.5"
         )
     ]
     assert bundle.faults[0].refusal().endswith("the text contains U+2013 (en dash): retype it")

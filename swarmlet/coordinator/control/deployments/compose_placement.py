@@ -50,12 +50,12 @@ def _restart_on_failure(spec: WorkloadSpec) -> WorkloadSpec:
 
 
 def _needs_one_node(cluster: ClusterState, spec: WorkloadSpec) -> bool:
-    """Return whether a service shares a network or a volume, or has data in volumes of its image."""
+    """Return whether a service shares a network or a volume, has chosen networks, or has image volumes."""
     if not spec.together:
         return False
     has_image_volumes = not spec.volumes and bool(cluster.homes.last_used(spec.name, 0))
     is_shared = any(volume.of or (volume.file and spec.replicas > 1) for volume in spec.volumes)
-    return bool(spec.together.network_of) or has_image_volumes or is_shared
+    return bool(spec.together.network_of or spec.together.networks) or has_image_volumes or is_shared
 
 
 def _why_not_together(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> str:

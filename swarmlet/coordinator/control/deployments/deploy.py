@@ -41,6 +41,8 @@ from swarmlet.coordinator.control.deployments.host_changes import (
     host_warnings,
     in_place_warnings,
     refuse_new_privileges,
+    refuse_other_kind,
+    refuse_subnets,
 )
 from swarmlet.coordinator.control.deployments.stored_specs import (
     Sealer,
@@ -331,9 +333,11 @@ async def _completed(
         named = [replace(spec, replicas=replicas.get(spec.own_name, spec.replicas)) for spec in named]
     told: list[str] = []
     if context.access.scope:
+        refuse_subnets(named)
         named, told = domain_claims.without_implied(named)
     allowed = await permitted(context, named)
     volume_users.refuse_apart(context.services.cluster, allowed)
+    refuse_other_kind(context.services.cluster, allowed)
     volume_users.refuse_unshared(
         context.services.cluster, allowed, () if request.prune else request.app_volumes or ()
     )

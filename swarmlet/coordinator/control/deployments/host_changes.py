@@ -19,7 +19,7 @@ from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Mode
-from swarmlet.model.volumes import key_of
+from swarmlet.model.volumes import describe_other_kind, key_of
 from swarmlet.model.workload import WorkloadSpec, host_access, privileges_of
 
 
@@ -31,6 +31,34 @@ def refuse_new_privileges(cluster: ClusterState, app: str, specs: Iterable[Workl
     """
     for spec, new in _new_privileges(cluster, app, specs):
         raise error(Code.NEW_PRIVILEGES, workload=spec.own_name, privileges=few(new, 8))
+
+
+def refuse_subnets(specs: Iterable[WorkloadSpec]) -> None:
+    """Refuse the subnets of a restricted user: a node sends them all its traffic to those addresses.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    for network in (one for spec in specs if spec.together for one in spec.together.networks if one.subnet):
+        detail = f"a restricted user cannot choose the subnet of the network {network.name}"
+        raise invalid_request(detail, "remove  ipam  and  ipv4_address,  and connect services by name")
+
+
+def refuse_other_kind(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> None:
+    """Refuse a process that would get the volume of a container, or the reverse: it would start empty.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    for spec in (spec for spec in specs if spec.volumes):
+        rows = (cluster.workloads.get(key) for key in cluster.homes.ids_of(spec.name))
+        last = max(filter(None, rows), key=lambda row: row.created_ms, default=None)
+        if last is None or last.spec.kind.needs_engine == spec.kind.needs_engine:
+            continue
+        used = {volume.name for volume in last.spec.volumes}
+        for volume in (volume for volume in spec.volumes if volume.name in used):
+            if cluster.homes.copies(key_of(spec, 0, volume)) or not is_over(cluster, last):
+                raise invalid_request(*describe_other_kind(spec, volume.name))
 
 
 def _new_privileges(

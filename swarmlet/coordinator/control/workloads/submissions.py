@@ -10,6 +10,7 @@ from swarmlet.coordinator.control.access.privileged_apps import refuse_dashboard
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import domain_claims
+from swarmlet.coordinator.control.deployments.host_changes import refuse_other_kind
 from swarmlet.coordinator.control.deployments.stored_specs import Sealer
 from swarmlet.coordinator.control.images.pushed import with_image
 from swarmlet.coordinator.control.secrets import refuse_unset, with_secrets
@@ -83,6 +84,7 @@ async def submitted_spec(context: Context, request: SubmitRequest, workload_id: 
         raise invalid_request(fault.detail, "stratoswarm deploy FILE")
     (allowed,) = await permitted(context, [workload_spec(request, workload_id)])
     refuse_name_of_app(context.services.cluster, allowed)
+    refuse_other_kind(context.services.cluster, [allowed])
     spec = await with_secrets(context.reader, await with_image(context.reader, allowed))
     time_zones.refuse_unknown([spec])
     context.services.publishing.refuse_taken([spec])

@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
+from swarmlet.model.container_setup import ZONE_FILES
 from swarmlet.model.paths import is_in
 
 ENGINE: Final = (
@@ -13,7 +14,6 @@ ENGINE: Final = (
     "services with  ports  and  x-domain,  view them with  stratoswarm ui  and update them with  "
     "stratoswarm deploy --pull --every night"
 )
-ZONE: Final = "does not give the container the node's time zone: set  TZ: Europe/Berlin  in  environment"
 _MEASURED: Final = (
     "this system path is not available to containers. To monitor nodes, use  stratoswarm top  or the "
     "cluster's Prometheus metrics"
@@ -25,9 +25,6 @@ _OF_ENGINE: Final = (
 _ORDINARY: Final = "is ignored: every container already has this device"
 #: Paths that containers do without, with what changes.
 LEFT_OUT: Final = {
-    "/etc/localtime": ZONE,
-    "/etc/timezone": ZONE,
-    "/run/dbus": "is ignored: to use D-Bus, which Bluetooth needs, run  stratoswarm deploy --privileged",
     **dict.fromkeys(("/dev/null", "/dev/random", "/dev/urandom", "/dev/zero"), _ORDINARY),
 }
 #: Paths that no container needs here: the node finds devices, and the kernel loads its own parts.
@@ -44,6 +41,7 @@ CLOSED: Final = {
         "/dev cannot be mounted. List single devices in  devices,  and set the size of /dev/shm with  "
         "shm_size"
     ),
+    "/run/dbus": "the node's D-Bus, which Bluetooth needs, is available only to privileged apps",
     "/proc": _MEASURED,
     "/sys": _MEASURED,
 }
@@ -70,12 +68,12 @@ def is_socket(path: str) -> bool:
 
 def is_of_system(path: str) -> bool:
     """Return whether a path is a part of the host system, and no folder with an application's files."""
-    return any(reason(path, table) for table in (NEEDLESS, LEFT_OUT, CLOSED))
+    return path in ZONE_FILES or any(reason(path, table) for table in (NEEDLESS, LEFT_OUT, CLOSED))
 
 
 def is_of_host(path: str) -> bool:
     """Return whether a privileged container gets the host's own files for a path."""
-    return is_of_system(path) and reason(path, LEFT_OUT) not in {ZONE, _ORDINARY}
+    return is_of_system(path) and path not in ZONE_FILES and not reason(path, LEFT_OUT)
 
 
 def is_device(path: str) -> bool:

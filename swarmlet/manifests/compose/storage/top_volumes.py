@@ -1,14 +1,14 @@
-"""Warns of what is not kept of the volumes at the top of a Compose file. Pure."""
+"""Decides which volumes at the top of a Compose file are mounted from outside the app. Pure."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
-from typing import Final
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from typing import Final, NamedTuple
 
+from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.keys import is_external
 from swarmlet.manifests.compose.storage.mounts import Paths
-from swarmlet.manifests.compose.storage.sources import bound_path
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.values import parts_of, text_of
 from swarmlet.model.names import few
@@ -18,37 +18,44 @@ from swarmlet.model.volume_paths import name_of
 _NAMED: Final = 5
 
 
-def is_adopted(volume: Value, name: str, paths: Paths, app: str) -> bool:
-    """Return whether an external volume has its data from Docker Compose."""
-    return "external" in parts_of(volume) and paths.has_data(app, name_of(name))
+class Consent(NamedTuple):
+    """What the user has said: whether the app is ``privileged``, and the words of ``--without``."""
+
+    privileged: bool = False
+    without: Collection[str] = ()
 
 
-def begun_empty(volumes: Iterable[Value]) -> Iterator[Fault]:
-    """Yield what is lost of the volumes at the top of a file."""
-    for volume in volumes:
-        parts = parts_of(volume)
+def find_foreign(
+    volumes: Mapping[str, Value], paths: Paths, app: str, consent: Consent, lost: list[Fault]
+) -> dict[str, dict[str, str]]:
+    """Return the fields of each volume that the engine mounts from elsewhere, by its key in the file.
+
+    All others are volumes of the application; ``lost`` gets those of them that were meant otherwise.
+    """
+    foreign = {}
+    for key, volume in volumes.items():
+        parts, is_kept = parts_of(volume), paths.has_volume(app, name_of(key))
+        options = {name: text_of(one) for name, one in parts_of(parts.get("driver_opts")).items()}
+        source = options.get("device", "").rpartition("@")[2].lstrip(":")
         if is_external(volume):
-            yield volume.fault(
-                "starts empty. To keep its data from Docker Compose, use  deploy --adopt  or copy files in"
-                " later with  stratoswarm cp"
-            )
-        elif share := bound_path(volume) or _share_of(volume):
-            yield volume.fault(
-                "is a local volume on its service's node, because volume drivers are not supported, so it "
-                f"does not contain the files of {share}. To use those files, share their folder on a node "
-                "that has it mounted (swarmlet share /PATH), and mount that path instead of the volume"
-            )
-        elif "driver_opts" in parts or text_of(parts.get("driver")) not in {"", "local"}:
-            yield volume.fault(
-                "is a local volume on its service's node: volume drivers and their options are ignored"
-            )
-
-
-def _share_of(volume: Value) -> str:
-    """Return the disk or the share that the driver of a volume mounts; empty when it mounts none."""
-    options = parts_of(parts_of(volume).get("driver_opts"))
-    source = text_of(options.get("device")) or text_of(options.get("share"))
-    return "" if text_of(options.get("type")) in {"tmpfs", "ramfs"} else source.rpartition("@")[2].lstrip(":")
+            if is_kept or paths.adopts:
+                continue
+            if consent.privileged and "external" not in consent.without:
+                name = parts.get("name") or parts_of(parts["external"]).get("name")
+                foreign[key] = {"name": text_of(name) or key}
+            else:
+                lost.append(Difference.EXTERNAL_VOLUME.at(volume, key="external"))
+        elif text_of(parts.get("driver")) not in {"", "local"}:
+            lost.append(Difference.VOLUME_DRIVER.at(parts["driver"], key="driver"))
+        elif options and not (source and (options.get("type") or is_kept)):
+            lost.append(Difference.VOLUME_DRIVER.at(parts["driver_opts"], key="driver_opts"))
+        elif options and consent.privileged and not (is_kept or "driver_opts" in consent.without):
+            mount = {"type": options["type"], "device": options["device"], "options": options.get("o", "")}
+            foreign[key] = {"name": f"{name_of(app)}_{name_of(key)}".lstrip("_"), **mount}
+        elif options:
+            row = Difference.HIDDEN_BY_SHARE if is_kept else Difference.SHARE
+            lost.append(row.at(volume, source, key="driver_opts"))
+    return foreign
 
 
 def unshared(volumes: Iterable[Value], paths: Paths, app: str) -> Iterator[Fault]:

@@ -11,16 +11,20 @@ from typing import Final, NamedTuple
 from msgspec import Struct
 from msgspec.structs import asdict
 
+from swarmlet.manifests.compose.built_values import add_host_access, build_value
+from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.storage import host_paths
 from swarmlet.manifests.compose.storage.in_place import obstacles
 from swarmlet.manifests.compose.storage.mounts import LentPath, Mount, Paths, mount_of
+from swarmlet.manifests.compose.storage.nested import PlacedPath, add_inner_mounts, list_apart
 from swarmlet.manifests.compose.storage.shared_later import shared_later
 from swarmlet.manifests.compose.storage.sources import in_one_spelling
-from swarmlet.manifests.compose.storage.top_volumes import begun_empty, is_adopted, unshared
+from swarmlet.manifests.compose.storage.top_volumes import Consent, find_foreign, unshared
 from swarmlet.manifests.compose.storage.volumes_from import with_volumes_from
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.files import PathKind
 from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.model.container_setup import ZONE_FILES
 from swarmlet.model.folder_listing import MOST_ENTRIES
 from swarmlet.model.folders import share_command, why_closed
 from swarmlet.model.names import few, to_node_name
@@ -77,12 +81,11 @@ _IS_NOT_SHARED: Final = (
     "is copied into a volume, so the app's changes do not reach the host folder {folder}. To change that, "
     "mount the folder instead of the file"
 )
-_IS_PLAIN: Final = (
-    "does not keep changes that the app writes, because {why}. Add  :ro  if the app only reads the file; "
-    "otherwise put the file in a volume"
-)
 #: Folders of a device whose files no service expects to find.
 _TEMPORARY: Final = ("/tmp", "/var/tmp", "/var/cache", "/run", "/var/run")  # noqa: S108 - not used here
+
+
+_NO_CONSENT: Final = Consent()
 
 
 class Placed(NamedTuple):
@@ -102,7 +105,11 @@ class Placed(NamedTuple):
 
 
 def placed(
-    workloads: Mapping[str, Value], volumes: Mapping[str, Value], paths: Paths, app: str = ""
+    workloads: Mapping[str, Value],
+    volumes: Mapping[str, Value],
+    paths: Paths,
+    app: str = "",
+    consent: Consent = _NO_CONSENT,
 ) -> Placed:
     """Return workloads with volumes and files of ours in place of what their services mount.
 
@@ -111,6 +118,7 @@ def placed(
         volumes: The volumes at the top of the file.
         paths: The paths of this machine.
         app: The application.
+        consent: What the user allows or does without.
     """
     mounts = {
         name: [mount_of(entry) for entry in items_of(parts_of(fields).get("volumes"))]
@@ -121,21 +129,48 @@ def placed(
     paths = paths.with_named(name_of(one.source) for own in mounts.values() for one in own if not one.is_path)
     later = shared_later(mounts, _names(mounts, volumes, paths, app), paths, app)
     lost, faults = lost + later.notices, faults + later.faults
-    as_written = {mount.source for own in mounts.values() for mount in own}
     mounts = in_one_spelling(mounts, volumes, paths, app, host_paths.is_of_system)
-    as_paths = as_written - {mount.source for own in mounts.values() for mount in own}
+    used = {mount.source for own in mounts.values() for mount in own}
+    foreign = find_foreign(
+        {key: one for key, one in volumes.items() if key in used}, paths, app, consent, lost
+    )
+    workloads = {name: _mount_on_node(fields, mounts[name], foreign) for name, fields in workloads.items()}
+    mounts = {
+        name: [one for one in own if one.source not in foreign and one.source not in ZONE_FILES]
+        for name, own in mounts.items()
+    }
+    mounts = add_inner_mounts(mounts, paths, app, _names(mounts, volumes, paths, app))
     placing = _Placing(mounts, volumes, paths, app, _plain_files(workloads, mounts))
     changed = {name: placing.workload(name, fields) for name, fields in workloads.items()}
-    empty = [
-        value
-        for name, value in volumes.items()
-        if name not in as_paths and not is_adopted(value, name, paths, app)
-    ]
-    lost += [*placing.lost, *placing.notices(), *placing.nested(), *begun_empty(empty)]
+    lost += [*placing.lost, *placing.notices(), *placing.nested()]
     lost += unshared([value for name, value in volumes.items() if name_of(name) in placing.named], paths, app)
     return Placed(
         changed, lost, faults + placing.faults, tuple(sorted(placing.named)), placing.spare, later.copies
     )
+
+
+def _mount_on_node(
+    workload: Value, mounts: Sequence[Mount], foreign: Mapping[str, Mapping[str, str]]
+) -> Value:
+    """Return a workload with what its node mounts as it is: the time zone, and the volumes in ``foreign``."""
+    zone_files = {posixpath.normpath(one.target): one.source for one in mounts if one.source in ZONE_FILES}
+    volumes = [
+        build_value(
+            one.where,
+            {**foreign[one.source], "path": posixpath.normpath(one.target), "read_only": one.read_only},
+        )
+        for one in mounts
+        if one.source in foreign
+    ]
+    if not (zone_files or volumes):
+        return workload
+    options = {
+        **parts_of(parts_of(workload).get("container")),
+        **({"zone_files": zone_files} if zone_files else {}),
+    }
+    container = build_value(workload, options)
+    container = add_host_access(container, volumes=volumes) if volumes else container
+    return workload._replace(content={**parts_of(workload), "container": container})
 
 
 def _plain_files(workloads: Mapping[str, Value], mounts: Mapping[str, Sequence[Mount]]) -> dict[str, str]:
@@ -165,15 +200,6 @@ class _Told(NamedTuple):
     path: str
 
 
-class _Folder(NamedTuple):
-    """A folder or a file that a service mounts, with its real path."""
-
-    service: str
-    mount: Mount
-    path: str
-    is_lent: bool
-
-
 class _Placing:
     """Decides what becomes of each mount, by those of all services."""
 
@@ -198,8 +224,8 @@ class _Placing:
         self._written = {mount.source for mount in every if not mount.read_only}
         #: Volumes of which one notice tells, each with its path and what the notice has about it.
         self._missing, self._unlent, self._unseen = list[_Told](), list[_Told](), list[_Told]()
-        self._has_zone, self._service = False, ""
-        self._folders: list[_Folder] = []
+        self._service = ""
+        self._folders: list[PlacedPath] = []
         #: The first service that names a volume has it, and the others use that one.
         self._owners = {
             mount.source: name
@@ -212,7 +238,7 @@ class _Placing:
     def workload(self, name: str, fields: Value) -> Value:
         """Return the fields of a workload with its volumes and files."""
         content = dict(parts_of(fields))
-        self._has_zone, self._service = "TZ" in parts_of(content.get("env")), name
+        self._service = name
         entries = content.pop("volumes", content.pop("volumes_from", fields))
         volumes: list[Value] = []
         files: dict[str, Value] = {}
@@ -228,7 +254,9 @@ class _Placing:
             if lent is not None:
                 folders.append(self._folder(mount, lent))
             if mount.is_path and (lent or becomes):
-                self._folders.append(_Folder(name, mount, self._paths.real(mount.source), lent is not None))
+                self._folders.append(
+                    PlacedPath(name, mount, self._paths.real(mount.source), lent is not None)
+                )
             match becomes:
                 case "volume":
                     volumes.append(self._volume(mount, name))
@@ -328,8 +356,7 @@ class _Placing:
     def _without_system(self, mount: Mount) -> None:
         """Leave out a path of the host system, or refuse it."""
         if why := host_paths.reason(mount.source, host_paths.LEFT_OUT):
-            if why != host_paths.ZONE or not self._has_zone:
-                self.lost.append(mount.where.fault(why))
+            self.lost.append(mount.where.fault(why))
         elif host_paths.holds_data(mount.source) and mount.source in self._written:
             volume = f"replace the entry with  NAME:{mount.target}"
             self._refuse(
@@ -351,7 +378,7 @@ class _Placing:
         """Return what becomes of a file: a volume, if any service may write to it."""
         why = self._plain.get(mount.source)
         if why and not mount.read_only:
-            self.lost.append(mount.where.fault(_IS_PLAIN.format(why=why)))
+            self.lost.append(Difference.PLAIN_FILE.at(mount.where, why))
         elif not (mount.read_only or mount.is_beside) and (around := self._paths.lent_around(mount.source)):
             self.lost.append(mount.where.fault(_IS_NOT_SHARED.format(folder=around)))
         return "volume" if mount.source in self._written and not why else "file"
@@ -462,37 +489,10 @@ class _Placing:
     def nested(self) -> Iterator[Fault]:
         """Yield a notice for each folder that does not share its files with mounted folders inside it."""
         told: set[str] = set()
-        for outer in self._folders:
-            inside = [inner for inner in self._folders if self._is_apart(inner, outer)]
-            if inside and outer.path not in told:
-                told.add(outer.path)
-                yield inside[0].mount.where.fault(self._apart_notice(inside, outer))
-
-    def _apart_notice(self, inside: Sequence[_Folder], outer: _Folder) -> str:
-        first, source = inside[0], outer.mount.source
-        own = next(
-            (one for one in self._folders if (one.service, one.path) == (first.service, outer.path)), None
-        )
-        entry = f"{source}:{outer.mount.target}{':ro' if first.mount.read_only else ''}"
-        change = "remove this entry" if own else f"change this entry to  {entry}"
-        sources = few([*dict.fromkeys(inner.mount.source for inner in inside)], _NAMED)
-        return (
-            f"does not share files as in Docker Compose: {source} of {outer.service} is stored separately "
-            f"from {sources}. To share the files, {change}, and let {first.service} use "
-            f"{_place_of(first, own or outer)}"
-        )
-
-    def _is_apart(self, inner: _Folder, outer: _Folder) -> bool:
-        """Return whether one of two mounts misses what is written to the other, as it would not in Docker."""
-        is_inside = (
-            inner.path != outer.path and is_in(inner.path, outer.path) and not inner.path.endswith("/..")
-        )
-        is_written = not self._written.isdisjoint((inner.mount.source, outer.mount.source))
-        if not is_inside or not is_written or (inner.is_lent and outer.is_lent):
-            return False
-        # A service may mount the inner folder where the outer one would have it.
-        beside = ((mount.source, posixpath.normpath(mount.target)) for mount in self._mounts[outer.service])
-        return (inner.mount.source, _place_of(inner, outer)) not in beside
+        for inner, outer in list_apart(self._folders, self._mounts, self._written):
+            if inner.path not in told:
+                told.add(inner.path)
+                yield Difference.NESTED.at(inner.mount.where, f"{outer.mount.source} of {outer.service}")
 
     def _volume(self, mount: Mount, workload: str) -> Value:
         # One without a name is called after its place, so that the next version finds it.
@@ -508,6 +508,9 @@ class _Placing:
             access["file"] = _struct(mount.where, self._paths.access(mount.source))
         elif owner == workload and mount.is_beside and mount.source in self._written:
             access = self._followed(mount, workload)
+        path = self._paths.whole(mount.source) if mount.is_path and not mount.is_beside else ""
+        if path.startswith("/") and "file" not in access and path not in _TEMPORARY:
+            fields["host_path"] = path
         if mount.read_only:
             fields["read_only"] = "true"
         return mount.where._replace(content=parts_of(_map(mount.where, **fields)) | access)
@@ -527,11 +530,6 @@ class _Placing:
             mount.where.fault(_IS_UNFOLLOWED.format(path=path, copy=copy, why=trouble or _IS_UNLISTED))
         )
         return {} if self._has_begun(mount) else initial
-
-
-def _place_of(inner: _Folder, outer: _Folder) -> str:
-    """Return the path at which the service of a folder would find one inside it."""
-    return posixpath.join(outer.mount.target, inner.path.removeprefix(f"{outer.path}/"))
 
 
 def _is_not_copied(mount: Mount) -> bool:

@@ -29,7 +29,7 @@ from swarmlet.workloads.containers.identity import LABEL_BASE, LABEL_FILES
 from swarmlet.workloads.containers.images.user_and_paths import Image, Places
 from swarmlet.workloads.containers.pull_progress import words
 from swarmlet.workloads.containers.stream import EngineStreamError, Feed
-from swarmlet.workloads.driver_protocol import Node
+from swarmlet.workloads.driver_protocol import Job, Node
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.resources.grants import Grant
 
@@ -88,15 +88,13 @@ class Filling:
             )
         return existing
 
-    async def mounts(self, assignment: Assignment, image: Image, owner: str, others: Grant) -> Grant:
-        """Return the mounts of the files that a new container of the user ``owner`` may only read."""
-        if not any(file.access for file in assignment.spec.files):
+    async def mounts(self, job: Job, image: Image, owner: str, others: Grant) -> Grant:
+        """Return the mounts of the files that a container of the user ``owner`` may only read."""
+        if not any(file.access for file in job.assignment.spec.files):
             return Grant()
         from swarmlet.workloads.containers.storage.mounted_files import MountedFiles  # noqa: PLC0415 - for such files alone
 
-        return await MountedFiles(self._engine, self._node, self._contents).grant(
-            assignment, image, owner, others
-        )
+        return await MountedFiles(self._engine, self._node, self._contents).grant(job, image, owner, others)
 
     async def fetch(self, spec: WorkloadSpec) -> None:
         """Wait until the files that a container mounts are on this node."""

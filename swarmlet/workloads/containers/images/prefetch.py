@@ -97,7 +97,8 @@ class Fetcher:
     async def _running(self, target: ImageTarget) -> Fetched | None:
         """Return the pulled image of the container that a target names: its tag may have moved since."""
         name = target.spec.image or ""
-        for container in await self._engine.containers(target.of) if target.of else ():
+        present = await self._engine.containers() if target.of else ()
+        for container in (one for one in present if one.assignment_id == target.of):
             image = await self._engine.image(container.image_id)
             if image is not None and image.filled_from:
                 image = await self._engine.image(image.filled_from)

@@ -18,12 +18,12 @@ from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.spec import File
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.containers.engine import Engine
-from swarmlet.workloads.containers.identity import LABEL_NODE
+from swarmlet.workloads.containers.identity import LABEL_ASSIGNMENT, LABEL_NODE
 from swarmlet.workloads.containers.images.user_and_paths import Image
 from swarmlet.workloads.containers.storage.listings import listed_for, unpack_listed
 from swarmlet.workloads.containers.storage.scratch import LABEL_SCRATCH
 from swarmlet.workloads.containers.storage.volumes import EngineVolumes, ask_engine
-from swarmlet.workloads.driver_protocol import Node
+from swarmlet.workloads.driver_protocol import Job, Node
 from swarmlet.workloads.persistence.contents import Contents
 from swarmlet.workloads.resources.folder_merge import Use
 from swarmlet.workloads.resources.grants import Grant, HostPath
@@ -38,8 +38,21 @@ class MountedFiles:
     def __init__(self, engine: Engine, node: Node, contents: Contents) -> None:
         self._engine, self._node, self._contents = engine, node, contents
 
-    async def grant(self, assignment: Assignment, image: Image, owner: str, others: Grant) -> Grant:
-        """Write the files of a new container of the user ``owner``, and return their mounts."""
+    async def grant(self, job: Job, image: Image, owner: str, others: Grant) -> Grant:
+        """Return the mounts of the files of a container; for a new one, write them for the user ``owner``."""
+        replica = job.earlier.get(LABEL_ASSIGNMENT) or job.assignment.assignment_id
+        unique = f"{self._node.node_uid}/{replica}" + (f"/{job.step}" if job.step else "")
+        name = f"swarmlet-files-{sha256_hex(unique.encode())[:24]}"
+        if not job.earlier:
+            await self._write(name, job.assignment, image, owner, others)
+        directory = await EngineVolumes(self._engine, self._node, self._contents).directory_of(name)
+        mounted = enumerate(file for file in job.assignment.spec.files if file.access)
+        places = (HostPath(f"{directory}/{number}", from_root(file.path)) for number, file in mounted)
+        return Grant(places=(*places, HostPath(name, _HELD_AT)))
+
+    async def _write(
+        self, name: str, assignment: Assignment, image: Image, owner: str, others: Grant
+    ) -> None:
         engine, contents, spec = self._engine, self._contents, assignment.spec
         mounted = [file for file in spec.files if file.access]
         points, files, empty = (
@@ -51,17 +64,10 @@ class MountedFiles:
             entries = await listed_for(engine, contents, file, [Use(owner, writes=False)])
             files[replace(file, path=str(number))] = entries
             empty |= {f"{number}/{path}": kind for path, kind in _missing(file, entries, points).items()}
-        volumes, replica = EngineVolumes(engine, self._node, contents), assignment.assignment_id
-        name = f"swarmlet-files-{sha256_hex(f'{self._node.node_uid}/{replica}'.encode())[:24]}"
-        await volumes.discard(name)
-        labels = {LABEL_NODE: self._node.node_uid, LABEL_SCRATCH: replica}
+        await EngineVolumes(engine, self._node, contents).discard(name)
+        labels = {LABEL_NODE: self._node.node_uid, LABEL_SCRATCH: assignment.assignment_id}
         await ask_engine(engine, "POST", "/volumes/create", {"Name": name, "Labels": labels})
         await unpack_listed(engine, contents, name, image.identity, files, empty=empty)
-        directory = await volumes.directory_of(name)
-        places = (
-            HostPath(f"{directory}/{number}", from_root(file.path)) for number, file in enumerate(mounted)
-        )
-        return Grant(places=(*places, HostPath(name, _HELD_AT)))
 
 
 def _mount_points(spec: WorkloadSpec, image: Image, places: Sequence[HostPath]) -> dict[str, bool]:

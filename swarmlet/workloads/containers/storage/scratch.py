@@ -48,7 +48,8 @@ class SharedScratch:
     async def grant(self, job: Job) -> Grant:
         """Return the scratch volumes of a job, emptied for its first step, for a task, and if too full."""
         spec, assignment_id = job.assignment.spec, job.assignment.assignment_id
-        if not (spec.before or disk_scratch(spec)):
+        # A container that is kept has no such volumes, and still uses that of its mounted files.
+        if job.assignment.keeps_container or not (spec.before or disk_scratch(spec)):
             return Grant()
         space = self._spaces.get(assignment_id)
         is_full = space is not None and self._sizes.get(assignment_id, 0) > space.limit

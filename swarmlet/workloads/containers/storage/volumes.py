@@ -21,7 +21,7 @@ from swarmlet.model.tar_limits import BoundedTar
 from swarmlet.model.volumes import Key
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.file_archive import archive_of, archive_of_folders
-from swarmlet.workloads.containers.identity import LABEL_CLUSTER, LABEL_NODE
+from swarmlet.workloads.containers.identity import LABEL_CLUSTER, LABEL_NODE, is_resting, read_found
 from swarmlet.workloads.containers.pull_progress import words
 from swarmlet.workloads.containers.stream import EngineStreamError, Feed
 from swarmlet.workloads.driver_protocol import Node
@@ -154,9 +154,25 @@ class EngineVolumes:
             except SwarmletError as failure:
                 if not looks or not any(text in str(failure) for text in _IN_USE):
                     raise
+                await self._remove_resting(name)
                 await asyncio.sleep(LOOK_S)
             else:
                 return
+
+    async def _remove_resting(self, name: str) -> None:
+        """Remove the ended containers that wait with a volume for their next start."""
+        wanted = {"volume": [name], "label": [f"{LABEL_NODE}={self._node.node_uid}"]}
+        listed = await self._engine.ask(
+            f"/containers/json?all=1&filters={quote(msgspec.json.encode(wanted))}"
+        )
+        for container in filter(is_resting, map(read_found, listed)):
+            await self._engine.remove(container.container_id)
+
+    async def has_files_at(self, path: str, image: str) -> bool:
+        """Return whether the engine's machine has a folder with any entry at a path; any image will do."""
+        from swarmlet.workloads.containers.storage import host_probe  # noqa: PLC0415 - it imports this
+
+        return await host_probe.has_files(self._engine, path, image)
 
     async def sizes(self, names: Collection[str]) -> Mapping[str, int]:
         """Return the bytes in each of these volumes, if they are known."""
@@ -301,7 +317,9 @@ async def _opened(
 
 def owned_by_engine(places: Collection[HostPath]) -> dict[str, bool]:
     """Return the engine's volumes among granted places that a container may write to, as above."""
-    volumes = (place for place in places if not place.source.startswith("/") and not place.is_scratch)
+    volumes = (
+        place for place in places if not place.source.startswith("/") and not (place.is_scratch or place.bind)
+    )
     return {place.target: place.shared for place in volumes if place.writable}
 
 

@@ -106,12 +106,17 @@ def test_a_volume_that_is_bound_to_a_folder_is_that_folder(shop: Shop) -> None:
     assert shop.deploy(["kept:/data"], volumes=bound("ROOT/media/"))[0].folders[0].name == "media"
     assert "swarmlet share ROOT/photos " in shop.refusal(["kept:/data"], volumes=bound("ROOT/photos"))
     shop.stored = (Volume("kept", "/data"),)
-    assert shop.deploy(["kept:/data"], volumes=bound("ROOT/photos"))[0].volumes[0].name == "kept"
+    assert "would hide its data" in shop.refusal(["kept:/data"], volumes=bound("ROOT/photos"))
+    [web] = shop.deploy(["kept:/data"], volumes=bound("ROOT/photos"), words=("--without", "driver_opts"))
+    assert web.volumes[0].name == "kept"
 
 
-def test_the_files_of_a_share_are_said_to_be_missing(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
-    shop.deploy(["kept:/data"], volumes=bound(":/export/films", type="nfs", o="addr=nas"))
-    assert "does not contain the files of /export/films" in capsys.readouterr().err
+def test_a_share_does_not_hide_the_local_volume_that_stood_in_for_it(shop: Shop) -> None:
+    share = bound(":/export/films", type="nfs", o="addr=nas")
+    shop.stored = (Volume("kept", "/data"),)
+    assert "/export/films would hide its data" in shop.refusal(
+        ["kept:/data"], volumes=share, words=("--privileged",)
+    )
 
 
 def test_a_folder_elsewhere_is_lent_or_refused(shop: Shop) -> None:
@@ -121,7 +126,9 @@ def test_a_folder_elsewhere_is_lent_or_refused(shop: Shop) -> None:
             [f"ROOT/{path}:/data"]
         )
     shop.stored = (Volume(name_of(f"{shop.root}/photos"), "/data"),)
-    assert shop.deploy(["ROOT/photos:/data"])[0].volumes == shop.stored
+    assert shop.deploy(["ROOT/photos:/data"])[0].volumes == (
+        Volume(shop.stored[0].name, "/data", host_path=f"{shop.root}/photos"),
+    )
 
 
 @pytest.mark.parametrize(
@@ -161,9 +168,10 @@ def test_a_file_that_may_be_written_is_one_volume_with_its_mode(shop: Shop) -> N
         {"service": {"deploy": {"replicas": 2}}, "x-together": False},
     ],
 )
-def test_a_file_that_cannot_keep_what_is_written_is_warned_of(
+def test_a_file_that_cannot_keep_what_is_written_needs_an_option(
     shop: Shop, keys: dict[str, object], capsys: pytest.CaptureFixture[str]
 ) -> None:
-    [web] = shop.deploy(["./users.db:/users.db"], **keys)
+    assert "--without volumes" in shop.refusal(["./users.db:/users.db"], **keys)
+    [web] = shop.deploy(["./users.db:/users.db"], words=("--without", "volumes"), **keys)
     assert ([file.path for file in web.files], web.volumes) == (["users.db"], ())
     assert "does not keep changes that the app writes" in capsys.readouterr().err

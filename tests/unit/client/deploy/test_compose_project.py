@@ -173,27 +173,20 @@ services:
 """,
     )
     text = refused("compose.yaml", "--dry-run", "--without", "pid")
-    assert [f"compose.yaml:{line} services.boss" in text for line in (5, 6, 7, 8, 9)] == [
-        True,
-        True,
-        True,
-        False,
-        True,
-    ]
-    command = (
-        "stratoswarm deploy compose.yaml --dry-run --without network_mode,pid,privileged,sysctls,volumes"
-    )
-    own = "stratoswarm deploy compose.yaml --dry-run --without pid,privileged,sysctls,volumes"
+    assert all(f"compose.yaml:{line} services.boss" in text for line in (5, 6, 7, 8, 9))
+    rest = "privileged,security_opt,sysctls,volumes"
+    command = f"stratoswarm deploy compose.yaml --dry-run --without network_mode,pid,{rest}"
+    own = f"stratoswarm deploy compose.yaml --dry-run --without pid,{rest}"
     assert (
         f"{own}  once an administrator has granted the permission. To deploy without any of the refused "
         f"settings:  {command}" in text
     )
-    assert capsys.readouterr().err.count("security_opt") == 1
+    capsys.readouterr()
 
     boss = asked(*command.split()[2:])["boss"]
     assert [volume.path for volume in boss.volumes] == ["/data"]
-    assert capsys.readouterr().err.count("is ignored because of --without") == 4
-    assert "--without network_mode,privileged,sysctls,volumes" in refused("--without", "privileged")
+    assert capsys.readouterr().err.count("is ignored because of --without") == 5
+    assert f"--without network_mode,{rest}" in refused("--without", "privileged")
     write(folder, compose__yaml="services: {vpn: {image: vpn, cap_add: [NET_ADMIN, CHOWN]}}")
     text = refused()
     assert (
@@ -258,7 +251,7 @@ services:
       rollback_config: {parallelism: 1}
 """,
     )
-    proxy = asked("stack.yaml")["proxy"]
+    proxy = asked("stack.yaml", "--without", "environment,hostname")["proxy"]
     assert (proxy.mode, proxy.spread_by, proxy.constraints) == ("daemon", ("zone",), ("role==edge",))
     warnings = [line.split()[2] for line in capsys.readouterr().err.splitlines()]
     assert warnings == [
@@ -341,7 +334,7 @@ def test_a_value_that_cannot_be_kept_is_refused_by_its_key(folder: Path, keys: s
 )
 def test_names_and_ports_that_lead_nowhere_are_ignored(folder: Path, capsys, keys: str) -> None:
     write(folder, compose__yaml=f"services: {{web: {{image: a, {keys}}}, db: {{image: db}}}}")
-    assert asked()["web"].together
+    assert asked("--without", "container_name,links,networks")["web"].together
     assert "is ignored: " in capsys.readouterr().err
 
 

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.sealing.copied_values import filled, marked, masked
+from swarmlet.model.container_setup import Hook
 from swarmlet.model.spec import BackupPolicy, ContainerOptions, HealthCheck, ReadyCheck, Step, Text
 from swarmlet.model.workload import Kind, WorkloadSpec
 from tests.unit.coordinator.control.access.test_name_checks import structs_in
@@ -49,7 +50,7 @@ def test_every_command_of_a_specification_is_searched() -> None:
     spec = msgspec.structs.replace(
         process(*word, A=word[0]),
         health=HealthCheck(command=word, ready=ReadyCheck(command=word)),
-        container=ContainerOptions(entrypoint=word),
+        container=ContainerOptions(entrypoint=word, pre_stop=(Hook(word),)),
         before=(Step(name="first", command=word, entrypoint=word),),
         backup=BackupPolicy(command=word),
     )

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.service_directory import ServiceDirectory, acting_scopes
+from swarmlet.model.container_setup import JoinedNetwork
 from swarmlet.model.people import Granted
 from swarmlet.model.spec import Isolation, Mode, Network, Together
 from swarmlet.model.workload import Kind, OneOff
@@ -181,3 +182,20 @@ def test_no_caller_finds_a_workload_that_is_hidden_from_a_scope_with_the_caller(
         assert not any(own <= seen_by[key] for key in directory.barred(row))
         names = [name for target in targets.values() for name in target.names]
         assert len(names) == len(set(names))
+
+
+def test_no_name_leads_out_of_the_networks_that_a_service_has_chosen() -> None:
+    def joined(path: str, networks: tuple[str, ...], *names: str):
+        together = Together(("Engine",), networks=tuple(map(JoinedNetwork, networks)))
+        return service(path, *names, **BOX, together=together)
+
+    web, api = joined("shop/web", ("", "front"), "proxy/web"), joined("shop/api", ("", "back"), "office/api")
+    db, others = (
+        joined("shop/db", ("back",)),
+        [service("blog/gate", "proxy/gate"), service("hr/ldap", "office/ldap")],
+    )
+    directory = ServiceDirectory([web, api, db, *others, service("all/mail", "/mail")])
+    assert found(directory, web).keys() - {"engine"} == {"api", "gate", "mail"}
+    assert found(directory, api).keys() - {"engine"} == {"web", "db", "ldap", "mail"}
+    assert found(directory, db) == {}
+    assert "hr-ldap" in directory.barred(web)

@@ -268,10 +268,12 @@ def test_a_redirect_serves_no_more_than_the_router_for_https() -> None:
     assert (domains, "the route only redirects to HTTPS" in warnings) == ({"web": ["a.de/admin"]}, True)
 
 
-def test_a_list_of_addresses_for_a_path_warns_of_longer_names() -> None:
-    domains, warnings = deployed(web=router(), admin=router(ADMIN, "routers.r.middlewares=lan", LAN))
+def test_a_list_of_addresses_for_a_path_is_refused_because_of_longer_names() -> None:
+    bundle = bundle_of(web=router(), admin=router(ADMIN, "routers.r.middlewares=lan", LAN))
+    domains = {one.name: [*map(shown, one.domains or ())] for one in bundle.requests[0].workloads}
     assert domains == {"web": ["a.de/"], "admin": ["a.de/admin 10.0.0.0/8 ::1"]}
-    assert "/admin.php" in warnings
+    assert "/admin.php" in bundle.faults[0].text
+    assert bundle.droppable.keys == ["labels"]
 
 
 def test_a_router_leads_to_the_service_that_it_names() -> None:

@@ -23,7 +23,6 @@ from swarmlet.model.workload_requests import SubmitRequest
 from tests.unit.manifests.compose.test_assembly import Texts
 
 FILES = {".env": "LEVEL=info # or debug\nNAME='$x'\nBOTH=${LEVEL}-${TAG}\n"}
-ZONE = "does not give the container the node's time zone: set  TZ: Europe/Berlin  in  environment"
 AROUND = {"TAG": "9", "HOME": "/root"}
 
 
@@ -72,12 +71,8 @@ def test_corners_of_the_specification_mean_what_it_says() -> None:
     assert one("env_file: [{path: .env, format: raw}]").env == {
         "LEVEL": "info # or debug", "NAME": "'$x'", "BOTH": "${LEVEL}-${TAG}",
     }  # fmt: skip
-    workloads, lost, wrong = read_all(
-        "services: {a: {image: a, dns: 192.0.2.1}, b: {image: b, scale: '${N:-0}'}}"
-    )
+    workloads, lost, wrong = read_all("services: {a: {image: a, cpuset: 1}, b: {image: b, scale: '${N:-0}'}}")
     assert (list(workloads), len(lost), wrong) == (["a"], 2, [])
-    _, (lost,), _ = read_all("{name: shop, services: {web: {image: web}}}", COMPOSE_PROJECT_NAME="other")
-    assert "COMPOSE_PROJECT_NAME is ignored" in lost
 
 
 def test_what_has_a_counterpart_is_mapped() -> None:
@@ -218,7 +213,6 @@ services:
             "5 services.my_web.ports is ignored: with host networking, the service uses the node's ports "
             "directly"
         ),
-        f"6 services.my_web.volumes[1] {ZONE}",
         "10 services.my_web.environment.A uses an empty value for NOPE, which is not set",
     ]
     places = ["privileged", "pid", "restart", "devices[1]", "secrets[0]"]
@@ -232,21 +226,21 @@ services:
 
 
 def test_what_is_lost_of_many_services_is_told_once() -> None:
-    services = "".join(f"  s{n}: {{image: web, uts: private, init: true}}\n" for n in range(14))
+    services = "".join(f"  s{n}: {{image: web, ipc: private, init: true}}\n" for n in range(14))
     root, _ = read(f"services:\n{services}  t: {{image: web, build: .}}\n".encode())
     lost = convert(root, AROUND, load, "shop").lost
     assert [f"{notice.line} {notice.path} {notice.text}" for notice in grouped(lost)] == [
         (
-            "2 uts of 14 services is ignored: each container uses the container engine's default for this "
+            "2 ipc of 14 services is ignored: each container uses the container engine's default for this "
             "namespace"
         ),
     ]
-    option = "security_opt: [a=b, c=d]"
+    option = "cap_add: [MKNOD, FSETID]"
     for text, place in (
-        (f"{{a: {{image: a, {option}}}}}", "services.a.security_opt (2 entries)"),
+        (f"{{a: {{image: a, {option}}}}}", "services.a.cap_add (2 entries)"),
         (
             f"{{a: {{image: a, {option}}}, b: {{image: b, {option}}}}}",
-            "security_opt (4 entries of 2 services)",
+            "cap_add (4 entries of 2 services)",
         ),
     ):
         (notice,) = grouped(convert(read(f"services: {text}".encode())[0], AROUND, load, "shop").lost)
@@ -508,7 +502,7 @@ services:
         "10 services.web.deploy.replica unknown Compose key; did you mean replicas?",
         "10 services.web.deploy.resources.limits.cpu unknown Compose key; did you mean cpus?",
     ]
-    assert lost == ["8 services.web.teleport is ignored"]
+    assert lost == ["8 services.web.teleport is ignored: Swarmlet has no equivalent of this setting"]
 
 
 @pytest.mark.parametrize(
@@ -597,7 +591,7 @@ def test_services_find_each_other_by_all_names_that_compose_knows() -> None:
     text = """
 services:
   my_web: {image: w, links: ["db:store"], networks: {front: {aliases: [site]}}, depends_on: [db]}
-  db: {image: d, container_name: db-1}
+  db: {image: d, container_name: db-1, networks: [front]}
 networks: {front: }
 """
     workloads, lost, wrong = read_all(text)
@@ -748,7 +742,7 @@ def test_ports_are_published_only_where_docker_would() -> None:
     assert (addresses, lost) == ({80: "127.0.0.1", 81: "127.0.0.1", 82: "10.0.0.1", 83: "127.0.0.1"}, [])
     web, lost = with_network(f"{ports}, networks: [back]", "back: {internal: true}")
     assert not web.ports
-    assert [line.split()[1] for line in lost] == ["networks.back.internal", "services.web.ports"]
+    assert [line.split()[1] for line in lost] == ["services.web.ports"]
     web, lost = with_network(f"{ports}, networks: [back, default]", "back: {internal: true}")
     assert (len(web.ports), lost) == (4, [])
 
@@ -772,8 +766,6 @@ def test_ports_are_published_only_where_docker_would() -> None:
         ("labels: [traefik.enable=true]", "", "services.web.labels"),
         ("ports: ['2525:25']", "", "services.web.ports[0]"),
         ("healthcheck: {test: [CMD, ping, -c1, db]}", "", "services.web.healthcheck.test"),
-        ('devices: ["/dev/sda:/dev/sda:r"]', "", "services.web.devices[0]"),
-        ("devices: [{source: /dev/sda, permissions: rm}]", "", "services.web.devices[0]"),
     ],
 )
 def test_what_would_change_something_is_not_left_out_silently(service: str, network: str, path: str) -> None:

@@ -87,8 +87,8 @@ def test_a_folder_that_is_not_there_yet_is_a_volume_named_after_it() -> None:
     assert web["volumes"] == [
         {"name": "data", "path": "/data"},
         {"name": "db-data", "path": "/db"},
-        {"name": "x", "path": "/x"},
-        {"name": "srv-x", "path": "/y"},
+        {"name": "x", "path": "/x", "host_path": "/home/ana/x"},
+        {"name": "srv-x", "path": "/y", "host_path": "/srv/x"},
     ]
     assert not refused
     (told,) = lost
@@ -215,7 +215,7 @@ volumes: {DB_data: {external: true}, more: {driver: nfs}, plain: }
 """
     workloads, lost, refused = read_all(text)
     assert [volume["name"] for volume in workloads["db"]["volumes"]] == ["db_data", "more"]
-    assert [line.split()[0] for line in lost] == ["volumes.DB_data", "volumes.more"]
+    assert [line.split()[0] for line in lost] == ["volumes.DB_data", "volumes.more.driver"]
     assert not refused
 
 
@@ -243,17 +243,16 @@ def test_a_folder_to_read_that_nobody_lends_is_refused_with_the_setting_that_len
 
 
 def test_paths_of_the_device_itself_are_left_out_or_refused_with_what_takes_their_place() -> None:
-    left_out = ["/etc/localtime:/etc/localtime:ro", "/run/udev:/run/udev:ro", "/var/run/dbus:/run/dbus"]
+    left_out = ["/etc/localtime:/etc/localtime:ro", "/run/udev:/run/udev:ro"]
     web, lost, refused = one(*left_out, "/lib/modules:/lib/modules:ro")
-    assert (web, len(lost), refused) == ({}, 2, [])
-    zone = "{image: web, environment: {TZ: UTC}, volumes: ['/etc/localtime:/etc/localtime:ro']}"
-    assert read_all(f"services: {{web: {zone}}}")[1:] == ([], [])
+    assert (web, len(lost), refused) == ({}, 0, [])
     closed = {
         "/var/run/docker.sock:/var/run/docker.sock:ro": "stratoswarm ui",
         "/run/user/1000/docker.sock:/s": "stratoswarm ui",
         "/:/rootfs:ro": "stratoswarm top",
         "/sys:/sys:ro": "stratoswarm top",
         "/dev:/dev": "devices",
+        "/var/run/dbus:/run/dbus": "privileged apps",
         "/var/run:/var/run:ro": "stratoswarm ui",
         "/var/lib/docker/containers:/logs:ro": "stratoswarm logs",
     }
@@ -268,19 +267,27 @@ def apart(writer: str, reader: str) -> list[str]:
     text = f"services:\n  w: {{image: w, volumes: [{writer}]}}\n  r: {{image: r, volumes: [{reader}]}}\n"
     _, lost, refused = read_all(text)
     assert not refused
-    return [notice for notice in lost if "does not share" in notice]
+    return [notice for notice in lost if "stored separately" in notice]
 
 
-def test_a_folder_inside_another_is_said_to_be_apart_with_a_way_to_share() -> None:
-    (notice,) = apart("./data:/data", "./data/media:/m:ro")
-    assert notice == (
-        "services.r.volumes[0] does not share files as in Docker Compose: ./data of w is stored separately "
-        "from ./data/media. To share the files, change this entry to  ./data:/data:ro, and let r use "
-        "/data/media"
-    )
-    assert "remove this entry, and let w use /d/x" in apart("/srv/d:/d, /srv/d/x:/x", "")[0]
-    assert apart("/home/ana/papers:/p", "~/papers/new:/n")
-    assert apart("./data:/data, ./data/x:/data/x", "./data:/data")
+def test_a_service_gets_the_paths_that_others_mount_inside_its_folder() -> None:
+    text = "services: {w: {image: w, volumes: [./data:/d]}, r: {image: r, volumes: ['./data/media:/m:ro']}}"
+    workloads, lost, refused = read_all(text)
+    assert workloads["w"]["volumes"] == [
+        {"name": "data", "path": "/d"},
+        {"name": "data-media", "path": "/d/media"},
+    ]
+    assert workloads["r"]["volumes"] == [{"name": "data-media", "path": "/m", "of": "w", "read_only": "true"}]
+    assert not lost + refused
+    assert not apart("/srv/d:/d, /srv/d/x:/x", "")
+    assert not apart("./data:/data, ./data/x:/data/x", "./data:/data")
+    assert not apart("./a:/a", "./a/b:/b, ./a/b/c:/c")
+
+
+def test_a_path_that_cannot_be_mounted_inside_a_folder_is_said_to_be_apart() -> None:
+    assert "from /home/ana/papers of w" in apart("/home/ana/papers:/p", "~/papers/new:/n")[0]
+    assert apart("./data:/data, ./data/x:/x", "./data:/data:ro")
+    assert apart("./data:/data, other:/data/x", "./data/x:/x")
 
 
 def test_folders_that_miss_nothing_of_each_other_get_no_notice() -> None:

@@ -113,6 +113,22 @@ def test_a_container_that_ended_while_the_engine_was_away_has_its_last_words(tmp
     play(tmp_path, act)
 
 
+def test_a_short_job_has_its_output_although_the_attach_failed(tmp_path: Path) -> None:
+    async def refuse_attach(_method: str, path: str) -> None:
+        if path.endswith("/attach"):
+            raise refusal(500, "cannot attach")
+
+    async def act(one: Bench) -> None:
+        one.engine.meddle = refuse_attach
+        run = await one.driver.start(one.job(), one.buffer)
+        one.engine.write("the result\n")
+        one.engine.end()
+        assert (await run.wait()).success
+        assert one.said() == "the result\n"
+
+    play(tmp_path, act)
+
+
 @pytest.mark.parametrize(
     ("oldest", "newest", "spoken"),
     [("1.12", "1.41", "1.41"), ("1.44", "1.99", "1.51"), ("1.100", "1.110", "1.100")],

@@ -17,7 +17,7 @@ def test_the_events_of_other_containers_do_not_hide_a_lost_one() -> None:
         engine = SimpleNamespace(containers=AsyncMock(return_value=[]), state=state, podman=False)
         watcher, events = EndWatcher(engine, *[None] * 5), asyncio.StreamReader()
         run = watcher.runs["lost"] = SimpleNamespace(
-            container_id="lost", unsure=False, ended=asyncio.Future()
+            container_id="lost", unsure=False, earlier_start="", ended=asyncio.Future()
         )
         reading = asyncio.create_task(watcher._read_events(events))
         for _ in range(3):

@@ -330,3 +330,14 @@ async def test_a_volume_that_a_restored_node_expects_is_lost_unless_its_engine_h
     unfinished_copies.forget_spare(str(tmp_path), "w-0-data")
     await here.check(engine=False)
     assert [(one.lost, one.backed_up_ms) for one in here.kept()] == [(not kind.needs_engine, 7)]
+
+
+@pytest.mark.parametrize("is_container", [True, False])
+async def test_a_volume_is_refused_to_the_other_kind_of_workload(tmp_path, is_container: bool) -> None:
+    here = Volumes(tmp_path / "volumes" / "cluster", SystemClock(), Engine)
+    first, second = ({"image": "img"}, {}) if is_container else ({}, {"image": "img"})
+    (place,) = (await here.grant(job(**first))).places
+    if not is_container:
+        Path(place.source, "db").write_text("data")
+    with pytest.raises(SwarmletError, match="holds the data of a"):
+        await here.grant(job("w.0.2", **second))

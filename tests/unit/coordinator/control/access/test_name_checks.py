@@ -59,17 +59,21 @@ PLAIN = {
     "PackagesRequest": "abi platform files",
     "Interpreter": "abi platform",
     "ImageHealth": "every_s timeout_s retries start_s",
-    "Together": "image_health",
+    "Together": "image_health networks",
     "LogsPolicy": "keep_s",
     "Secret": "version",
-    "Volume": "path size_mb read_only initial per_replica file listing earlier overwrite",
+    "Volume": "path size_mb read_only initial per_replica file listing earlier overwrite host_path",
     "Access": "mode uid gid",
     "Schedule": "at timezone overlap shifts since asked",
     "ContainerOptions": """entrypoint init directory numbered never_root shm_mb hosts read_only net_admin
         sysctls ulimits pids scratch_mb scratch_on_disk scratch_from node_name_env
-        stdin cap_drop soft_ulimits no_entrypoint file_capabilities""",
+        stdin cap_drop soft_ulimits no_entrypoint file_capabilities dns dns_search dns_opt domain group_add
+        read_only_devices zone_files post_start pre_stop own_networks""",
     "HostAccess": """privileged cap_add cap_drop security_opt device_cgroup_rules devices group_add namespaces
-        mounts""",
+        mounts volumes hooks confined""",
+    "Hook": "command user directory env privileged",
+    "JoinedNetwork": "name internal subnet gateway ip_range reserved address aliases",
+    "EngineVolume": "name path read_only type device options",
     "HostMount": "source path read_only propagation",
     "Folder": "path read_only host_path",
     "BackupPolicy": "command schedule timezone keep",
