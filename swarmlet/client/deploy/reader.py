@@ -31,7 +31,7 @@ from swarmlet.manifests.options import LoadOptions
 _MOST_PROBLEMS: Final = 50
 _SWITCHES: Final = (
     "dry_run", "prune", "detach", "pull", "adopt", "replace", "together", "spread", "in_place", "privileged",
-    "build", "use_shared",
+    "build", "use_shared", "no_adopt",
 )  # fmt: skip
 
 
@@ -196,8 +196,8 @@ def _command(given: Given, options: DeployOptions, without: Iterable[str]) -> st
         return ", ".join(["privileged=True"] * options.privileged + [f"without={every}"] * bool(every))
     flags = [f"--{name.replace('_', '-')}" for name in _SWITCHES if getattr(options, name)]
     flags += [
-        f"--{name}={getattr(options, name)}"
-        for name in ("every", "timezone", "namespace")
+        f"--{name.replace('_', '-')}={getattr(options, name)}"
+        for name in ("every", "timezone", "namespace", "project_name")
         if getattr(options, name)
     ]
     flags += [f"--no-copy={path}" for path in options.no_copy]

@@ -67,9 +67,8 @@ class Difference(enum.Enum):
     # ---- every service
 
     CLIENTS = _HARMLESS, "", "", (
-        "Clients of a published port all appear to come from one internal address. A service sees their real"
-        " addresses only over TCP and IPv4, on a node with the  ports  permission, which the node of"
-        "  stratoswarm up  has"
+        "On a machine that does not run the service, a published port admits only private clients, unless the"
+        " service has  x-public.  A service sees the real addresses of its clients only over TCP and IPv4"
     )
     FIREWALL = _HARMLESS, "", "", (
         "Published ports obey the machine's firewall, unlike those of Docker;  swarmlet doctor  reports"
@@ -328,7 +327,7 @@ class Difference(enum.Enum):
         "is published only on the first port of the range"
     )
     MAIL = _HARMLESS, "ports", "with port 25", (
-        "may make all senders appear to come from one internal address, so a mail server must not trust "
-        "that network and cannot check SPF. To see the real addresses, use  network_mode: host"
+        "shows senders that use IPv6 as addresses in 192.88.99.0/24, so a mail server cannot check their SPF."
+        " To see their real addresses, use  network_mode: host"
     )
     # fmt: on

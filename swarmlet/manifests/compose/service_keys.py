@@ -162,6 +162,7 @@ _ROWS: Final = (
     Key("x-health", to="health"),
     Key("x-proxy_protocol", silent=True),
     Key("x-proxy-protocol", silent=True),
+    Key("x-public", silent=True),
     Key("x-secret_env", to="secret_env"),
 )
 KEYS: Final = {key.name: key for key in _ROWS}
