@@ -6,8 +6,9 @@ import re
 import textwrap
 from collections.abc import Iterable
 
-from swarmlet.manifests.compose.differences import Difference, Effect
+from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.service_keys import keys_of
+from swarmlet.model.warning_classes import Chosen
 
 _HEAD = "## What differs from Docker Compose\n"
 
@@ -23,11 +24,11 @@ def page(text: str) -> str:
         "`deploy` refuses each of the following, because it changes the app's data, access or results.",
         "The error prints the `--without` option that accepts the difference:",
         "",
-        *_table(row for row in Difference if row.effect is Effect.CHANGES),
+        *_table(row for row in Difference if row.effect is Chosen.WITHOUT),
         "",
         "`deploy` warns once about each of the following, and names the first line that it affects:",
         "",
-        *_table(row for row in Difference if row.effect is not Effect.CHANGES),
+        *_table(row for row in Difference if row.effect is not Chosen.WITHOUT),
     ]
     return before + _HEAD + "\n".join(lines) + "\n" + "".join(rest.partition("\n## ")[1:])
 

@@ -1309,8 +1309,8 @@ class Code:
     )
     COMPOSE_HAS_DATA: Final = _entry(
         "SWL-660", UsageError, Exit.USAGE,
-        "Docker Compose has {data} for {app} on this machine, but this deployment would start {instead}",
-        NOTHING, "to bring that data into the cluster, {adopt}  or, to start {instead}, add  --no-adopt",
+        "Docker Compose has {data} for {app} on this machine, but this deployment would start {how}",
+        NOTHING, "to bring that data into the cluster, {adopt}  or, to start {how}, add  --no-adopt",
     )
     # ---- 7xx admin and local API
     COORDINATOR_NOT_RUNNING: Final = _entry(

@@ -19,6 +19,7 @@ from swarmlet.model.people import DashboardRequest
 from swarmlet.model.proxy_options import ProxyOptions, lacks_ports, node_with_certificates, request_for
 from swarmlet.model.requests import DeployRequest, MigrateRequest
 from swarmlet.model.views import DomainList, DomainState, DomainView
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.system import portable
 
 #: Seconds in which a proxy that runs has to have its ports and its configuration.
@@ -60,7 +61,11 @@ def turn_on(api: Api, options: ProxyOptions, reporter: Reporter) -> DomainList:
     for name in ("behind", "private") if before and before.proxy else ():
         given, earlier = getattr(options, name), getattr(before and before.proxy, name) or ()
         if given and (dropped := [one for one in earlier if one not in given]):
-            reporter.warn(f"--{name} replaces the previous list, which removes {', '.join(dropped)}")
+            reporter.warn(
+                Harmless.AS_WRITTEN.note(
+                    f"--{name} replaces the previous list, which removes {', '.join(dropped)}"
+                )
+            )
     return _served(api, reporter)
 
 

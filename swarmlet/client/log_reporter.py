@@ -6,6 +6,8 @@ import contextvars
 import logging
 import sys
 
+from swarmlet.model.warning_classes import Notice
+
 logger = logging.getLogger("swarmlet.client")
 
 
@@ -16,7 +18,7 @@ class LogReporter:
         """Log progress or advice."""
         logger.info(text)
 
-    def warn(self, text: str) -> None:
+    def warn(self, text: Notice) -> None:
         """Log a warning; in a notebook, under the cell that runs now."""
         if "ipykernel" in sys.modules:  # the context of a background task names the cell that started it
             contextvars.Context().run(logger.warning, text)

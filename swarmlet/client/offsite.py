@@ -33,6 +33,7 @@ from swarmlet.model.offsite import (
 from swarmlet.model.offsite_workload import CONTENT, FILES, HOST_KEY, KNOWN_HOSTS, SSH_KEY, lacks_host_key
 from swarmlet.model.text import printable
 from swarmlet.model.views import WorkloadView
+from swarmlet.model.warning_classes import Harmless
 
 _REMOTE: Final = re.compile(r"(s3|sftp|rest|b2|azure|gs|swift|rclone):\S+")
 _MOST_FILE, _MOST_SHEET = 32 * 1024, 1024 * 1024
@@ -108,9 +109,15 @@ def turn_on(
         request = opened(keys._replace(variables={**keys.variables, PASSWORD: password}))
     before = api.offsite.get()
     for name in [name for name in before.folders if name not in {settings.folder, *settings.also}]:
-        reporter.warn(f"{name} is no longer copied; to keep copying it, add  --also {name}")
+        reporter.warn(
+            Harmless.AS_WRITTEN.note(f"{name} is no longer copied; to keep copying it, add  --also {name}")
+        )
     if earlier is None and before.repository == without_password(place.repository):
-        reporter.warn("keep the earlier recovery sheet too: the copies made so far need its passphrase")
+        reporter.warn(
+            Harmless.ADVICE.note(
+                "keep the earlier recovery sheet too: the copies made so far need its passphrase"
+            )
+        )
     return api.offsite.turn_on(request)
 
 

@@ -22,6 +22,7 @@ from swarmlet.model.names import few, to_node_name
 from swarmlet.model.requests import OneOffRequest
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import WorkloadView
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload_requests import SubmitRequest
 
 
@@ -75,7 +76,10 @@ def _deployed(api: Api, ref: str, reporter: Reporter, *, no_deps: bool) -> str:
     if plan is None or app not in {"", plan.requests[0].app}:
         if item and item.spec.together and item.spec.together.after and not no_deps:
             reporter.warn(
-                f"{item.name} is stopped; to start its dependencies, run this command in its project's folder"
+                Harmless.ADVICE.note(
+                    f"{item.name} is stopped; to start its dependencies, run this command in its project's"
+                    " folder"
+                )
             )
         return ref
     request = plan.requests[0]

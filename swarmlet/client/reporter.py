@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Protocol
 
+from swarmlet.model.warning_classes import Notice
+
 
 class Reporter(Protocol):
     """Takes progress and warnings, one line at a time."""
@@ -12,6 +14,6 @@ class Reporter(Protocol):
         """Take progress or advice."""
         ...
 
-    def warn(self, text: str) -> None:
+    def warn(self, text: Notice) -> None:
         """Take a warning."""
         ...

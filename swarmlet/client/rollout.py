@@ -34,6 +34,7 @@ from swarmlet.model.names import few
 from swarmlet.model.rollout import PROBATION_MS, Obstacle, Phase
 from swarmlet.model.views import WaitsFor, WorkloadView
 from swarmlet.model.volumes import LOST
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload import is_service
 
 _PAUSE_S = 0.3
@@ -157,8 +158,10 @@ def _warn_of_mixed_versions(api: Api, results: Sequence[Ended], reporter: Report
     updates = (one.told for one in results if one.failure is None and one.told.change is Change.UPDATE)
     if new := [one.name for one in updates if api.workloads.get(one.workload_id).version == one.version]:
         reporter.warn(
-            f"{failed[0].item.name} failed, but the update of {few(new, 8)} succeeded and was not rolled"
-            f" back. To roll it back, run  stratoswarm update revert {new[0]}"
+            Harmless.STATE.note(
+                f"{failed[0].item.name} failed, but the update of {few(new, 8)} succeeded and was not rolled"
+                f" back. To roll it back, run  stratoswarm update revert {new[0]}"
+            )
         )
 
 

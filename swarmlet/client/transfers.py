@@ -26,6 +26,7 @@ from swarmlet.model.backups import (
 from swarmlet.model.names import few
 from swarmlet.model.sizes import amount
 from swarmlet.model.views import WorkloadView
+from swarmlet.model.warning_classes import Tolerated
 
 if TYPE_CHECKING:
     from swarmlet.transfer.channel import Channel
@@ -140,8 +141,10 @@ def warn_of_folders(items: Iterable[WorkloadView], reporter: Reporter) -> None:
     for item in items:
         if paths := [one.host_path for one in item.spec.folders or () if one.host_path and not one.read_only]:
             reporter.warn(
-                f"host folders are not moved ({few(paths, 3)}): on another node, {item.name} uses that "
-                "node's folder"
+                Tolerated.HOST_FOLDERS.note(
+                    f"host folders are not moved ({few(paths, 3)}): on another node, {item.name} uses that "
+                    "node's folder"
+                )
             )
 
 

@@ -17,6 +17,7 @@ from swarmlet.model.causes import Cause, CauseKind, cause_of
 from swarmlet.model.rollout import Phase
 from swarmlet.model.states import FINISHED, TERMINAL, WorkloadState
 from swarmlet.model.views import AssignmentView, Goal, WaitsFor, WorkloadView
+from swarmlet.model.warning_classes import Harmless
 
 #: Seconds for a workload to be placed and started when the user does not wait for its end.
 PLACE_S = 30.0
@@ -211,10 +212,10 @@ def _missing_image(item: WorkloadView, causes: Sequence[Cause]) -> str | None:
 def warn_of_replicas(item: WorkloadView, reporter: Reporter) -> None:
     """Warn of what nodes say of running replicas: a misplaced volume, a kept file, a failing check."""
     if item.unplaced and item.state is WorkloadState.RUNNING:
-        reporter.warn(f"{item.name}: {item.reason}")
+        reporter.warn(Harmless.STATE.note(f"{item.name}: {item.reason}"))
     for reason, cause in {replica.reason: cause_of(replica) for replica in item.assignments}.items():
         if cause.is_warning or (item.running and cause.kind == CauseKind.CHECK_FAILED):
-            reporter.warn(f"{item.name}: {reason}")
+            reporter.warn(Harmless.STATE.note(f"{item.name}: {reason}"))
 
 
 def _waiting(item: WorkloadView) -> str:

@@ -29,6 +29,7 @@ from swarmlet.model.requests import ExecRequest, ScaleRequest
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import WorkloadView
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.system.portable import with_slashes
 
 _OUT: Final = frozenset({LineKind.OUT, LineKind.OUT_PART})
@@ -126,7 +127,7 @@ class Workload:
             elif line.kind in _OUT | _ERR:
                 yield (begun.pop(stream, b"") + line.text).decode(errors="replace")
             elif is_missing_remark(remark := line.text.decode(errors="replace")) or line.is_gap:
-                self._reporter.warn(f"{self.name}: {remark}")
+                self._reporter.warn(Harmless.STATE.note(f"{self.name}: {remark}"))
         yield from (text.decode(errors="replace") for text in begun.values())
 
     @checked
@@ -215,7 +216,7 @@ class Workload:
             )
             raise error(refusal.code, **{**refusal.fields, "instead": hint}) from None
         for link in remarks.links:
-            self._reporter.warn(f"{link}, which was not copied")
+            self._reporter.warn(Harmless.STATE.note(f"{link}, which was not copied"))
         remote.refuse_incomplete(remarks.left_out)
 
     @checked

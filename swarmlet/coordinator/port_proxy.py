@@ -174,7 +174,7 @@ class PortProxy:
 
     def notes(self) -> list[Note]:
         """Return the notes of workloads that are open unasked, and of machines that are nearly full."""
-        proxy = next((row.spec.proxy for row in self.proxies()), None)
+        proxy = next((row.spec.proxy or None for row in self.proxies()), None)
         return [*list_unguarded(self._cluster, proxy, self._bind, self._is_only_here), *self._list_full()]
 
     def _is_only_here(self, workload_id: str) -> bool:

@@ -33,6 +33,7 @@ from swarmlet.dask.request import keep_environment_here, layout_of, scheduler_no
 from swarmlet.dask.workloads import DaskWorkload, DaskWorkloads
 from swarmlet.errors import Code, error, usage_error
 from swarmlet.model.address import parse_address
+from swarmlet.model.warning_classes import Harmless
 
 _MEMORY: Final = "1g"
 #: Below the ports that Linux gives to outgoing connections and Kubernetes to services.
@@ -203,7 +204,9 @@ class SwarmCluster(Cluster):
             if self.observed and all(workload.is_waiting for workload in missing):
                 return
             if self.observed and time.monotonic() > until:
-                self._reporter.warn(f"{len(missing)} workers of {self.name} have not connected yet")
+                self._reporter.warn(
+                    Harmless.STATE.note(f"{len(missing)} workers of {self.name} have not connected yet")
+                )
                 return
             self._raise_failure(until, timeout_s, missing)
             await asyncio.sleep(_PAUSE_S)
@@ -259,7 +262,7 @@ class SwarmCluster(Cluster):
         """Warn of a workload that does not run, unless the constructor raises that; forget an ended one."""
         if self.status in {Status.closing, Status.closed} or not (self._is_ready or trouble.is_waiting):
             return
-        self._reporter.warn(str(trouble))
+        self._reporter.warn(Harmless.STATE.note(str(trouble)))
         if workload.lease.is_over:
             await (self._close() if workload is self._scheduler else self.scale_down([workload.name]))
 
@@ -282,7 +285,9 @@ class SwarmCluster(Cluster):
                 self.scheduler_info["workers"].clear()
                 self._scheduler.lease.look_soon()
                 self._reporter.warn(
-                    f"{self.name} lost its scheduler and all futures; next: submit them again"
+                    Harmless.STATE.note(
+                        f"{self.name} lost its scheduler and all futures; next: submit them again"
+                    )
                 )
                 comm = await self._subscribe_again()
         finally:

@@ -27,6 +27,7 @@ from swarmlet.manifests.options import LoadOptions
 from swarmlet.manifests.uploads import UploadList
 from swarmlet.manifests.values import parts_of, text_of
 from swarmlet.model.requests import DeployRequest, Placing
+from swarmlet.model.warning_classes import Chosen, Harmless
 
 
 def load(files: Files, environment: Mapping[str, str], facts: Facts, options: LoadOptions) -> Bundle:
@@ -111,7 +112,8 @@ def _from_compose(project: Project, files: Files, facts: ComposeFacts) -> Bundle
     named = {} if options.build else {name: one for name, one in converted.builds.items() if one.image}
     secrets = project.values_of(converted.secrets, converted.faults)
     bundle = _from_deploy_file(converted.root, converted.faults, files.folder, prune=options.prune)
-    is_together = options.adopt or text_of(parts_of(project.root).get("x-together")).lower() == "true"
+    together = text_of(parts_of(project.root).get("x-together")).lower()
+    is_together, is_spread = options.adopt or together == "true", together == "false"
     placing = Placing.TOGETHER if is_together else Placing.FITTING
     name = files.shown(files.paths[0])
     return bundle._replace(
@@ -132,8 +134,16 @@ def _from_compose(project: Project, files: Files, facts: ComposeFacts) -> Bundle
         builds={name: build for name, build in converted.builds.items() if name not in named},
         spare_builds=named if named and not options.adopt and facts.can_build else {},
         warnings=[
-            *(f"--without {word} has no effect: {name} has no such key or service" for word in unknown),
-            *(f"{notice.place(name)} {notice.text}" for notice in to_deploy_file.grouped(converted.lost)),
+            *(
+                Harmless.NO_EFFECT.note(f"--without {word} has no effect: {name} has no such key or service")
+                for word in unknown
+            ),
+            *(
+                notice.spell_out(
+                    name, " ", is_chosen=is_spread if notice.row is Chosen.SPREAD else bool(options.without)
+                )
+                for notice in to_deploy_file.grouped(converted.lost)
+            ),
         ],
         droppable=_droppable(project, bundle.faults) if bundle.faults else Droppable(),
         as_privileged=_as_privileged(project, files.folder, bundle.faults) if bundle.faults else None,
@@ -197,7 +207,7 @@ def _from_manifests(files: Files, facts: Facts, options: LoadOptions) -> Bundle:
         uploads,
         tuple(manifests.requests),
         manifests.secrets,
-        warnings=[f"{notice.place(name)}: {notice.text}" for notice in notices],
+        warnings=[notice.spell_out(name, ": ", is_chosen=False) for notice in notices],
         faults=manifests.faults,
         droppable=Droppable(manifests.optional, manifests.optional, manifests.is_all_optional),
         manifests=manifests,

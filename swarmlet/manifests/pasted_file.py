@@ -21,6 +21,7 @@ from swarmlet.manifests.variables import raw_variables
 from swarmlet.model.names import few
 from swarmlet.model.pasted_file import FaultView, PastedFile, TranslationView
 from swarmlet.model.requests import DeployRequest
+from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
 
 _MOST_FAULTS: Final = 50
 _NO_NAME: Final = "the app needs a name: enter one, or add  name:  at the top of the file"
@@ -52,13 +53,18 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     )
     if not faults and bundle.requests[0].app == _UNNAMED:
         faults.append(Fault(1, "", _NO_NAME))
-    warnings = [warning.replace("line:", "line ", 1) for warning in bundle.warnings]
+    warnings = _with_lines(bundle.warnings)
     if "env_file" in compose and not pasted.variables:
-        warnings.append("--env-file is ignored: paste the lines of that file under Variables")
+        warnings.append(
+            Harmless.ADVICE.note("--env-file is ignored: paste the lines of that file under Variables")
+        )
     warnings += _beside_others(compose, bundle.requests[0], facts) if compose and bundle.requests else ()
     if folder.mounted:
         warnings.append(
-            f"a pasted file has no project folder, so these mounts start empty: {few([*folder.mounted], 5)}"
+            Harmless.AS_ORIGINAL.note(
+                "a pasted file has no project folder, so these mounts start empty:"
+                f" {few([*folder.mounted], 5)}"
+            )
         )
     shared_later = tuple(dict.fromkeys(one.host_path for one in bundle.shared_later))
     if faults:
@@ -86,20 +92,29 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     )
 
 
-def _beside_others(compose: str, request: DeployRequest, facts: Facts) -> Iterator[str]:
+def _with_lines(warnings: Iterable[Notice]) -> list[Notice]:
+    """Return warnings with ``line 3`` for their place, since a pasted file has no name."""
+    return [Notice(warning.replace("line:", "line ", 1)) for warning in warnings]
+
+
+def _beside_others(compose: str, request: DeployRequest, facts: Facts) -> Iterator[Notice]:
     """Yield where a ``docker run`` meets what is deployed otherwise than it would under Docker."""
     specs = [item.spec for item in facts.all_workloads]
     if "container_name" not in compose and any(spec.app == request.app for spec in specs):
         yield (
-            f"this replaces the existing app {request.app}, and reuses its data. To run a second app, add  "
-            "--name NAME"
+            Tolerated.OTHER_VOLUME.note(
+                f"this replaces the existing app {request.app}, and reuses its data. To run a second app, add"
+                "  --name NAME"
+            )
         )
     taken = {volume.name for spec in specs if spec.app != request.app for volume in spec.volumes}
     if names := sorted(taken.intersection(request.app_volumes or ())):
         yield (
-            f"this app does not share {few(names, 5)} with other apps, because each app has separate "
-            "volumes. To share files, mount the same host folder in both apps, or put both services into "
-            "one Compose file"
+            Tolerated.OTHER_VOLUME.note(
+                f"this app does not share {few(names, 5)} with other apps, because each app has separate "
+                "volumes. To share files, mount the same host folder in both apps, or put both services into "
+                "one Compose file"
+            )
         )
 
 
@@ -113,7 +128,7 @@ def _environment(compose: str, variables: str) -> dict[str, str]:
 def _of_manifests(files: Files, facts: Facts, namespace: str) -> TranslationView:
     """Return a request for each namespace; those without workloads come first, as in ``deploy``."""
     bundle = load(files, {}, facts, LoadOptions(namespace=namespace or None))
-    warnings = tuple(warning.replace("line:", "line ", 1) for warning in bundle.warnings)
+    warnings = tuple(_with_lines(bundle.warnings))
     if bundle.faults or bundle.manifests is None:
         return TranslationView(faults=_views(bundle.faults), warnings=warnings)
     empty = sorted(bundle.manifests.namespaces - {request.app for request in bundle.requests})

@@ -7,6 +7,7 @@ import enum
 import msgspec
 
 from swarmlet.model.responses import View
+from swarmlet.model.warning_classes import Notice
 
 
 class Change(enum.StrEnum):
@@ -89,4 +90,4 @@ class DeploymentView(View, frozen=True, kw_only=True):
     app: str
     items: tuple[ChangeView, ...]
     dry_run: bool = False
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()

@@ -10,6 +10,7 @@ import msgspec
 from swarmlet.model.requests import Name
 from swarmlet.model.responses import View
 from swarmlet.model.spec import Called, Text, Variable, limits
+from swarmlet.model.warning_classes import Notice
 from swarmlet.model.workload import WorkloadSpec
 
 #: The application that makes the copies.
@@ -100,7 +101,7 @@ class OffsiteView(View, frozen=True, kw_only=True):
     failure: str = ""
     added: int | None = None
     checked_ms: int | None = None
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
 
 
 def without_password(repository: str) -> str:

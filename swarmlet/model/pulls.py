@@ -6,6 +6,7 @@ from typing import Annotated, Final
 import msgspec
 
 from swarmlet.model.spec import limits
+from swarmlet.model.warning_classes import Notice
 
 #: When a deployment asks the registry, in the words of Compose's ``pull_policy``.
 PULL: Final = r"\A(always|never|daily|weekly|every_([0-9]{1,6}[wdhms]){1,5})\Z"
@@ -82,6 +83,6 @@ class FetchLine(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """
 
     arriving: tuple[Arriving, ...] = ()
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
     found: tuple[Finding, ...] | None = None
     missing: tuple[str, ...] = ()

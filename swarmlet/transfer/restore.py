@@ -22,6 +22,7 @@ from swarmlet.model.names import few
 from swarmlet.model.redeploy_request import differences_of_copy, unpublished
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.sizes import amount
+from swarmlet.model.warning_classes import Chosen, Harmless, Notice, Tolerated
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.tokens.durations import instant
 from swarmlet.transfer import restore_choices
@@ -36,7 +37,7 @@ class Target(Protocol):
     def say(self, text: str) -> None:
         """Tell the user what will happen."""
 
-    def warn(self, text: str) -> None:
+    def warn(self, text: Notice) -> None:
         """Warn the user."""
 
     def in_place(self, deployment: DeployRequest) -> DeployRequest:
@@ -81,7 +82,7 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
     manifest, described = summary.manifest, read_description(summary)
     if warning := why_not_copied(described.deployment.workloads):
         described = described._replace(deployment=target.in_place(described.deployment))
-        target.warn(warning)
+        target.warn(Tolerated.HOST_FOLDERS.note(warning))
     choice = restore_choices.choose(manifest, described, options)
     for sentence in differences_of_copy(described.deployment) if choice.is_copy else ():
         target.say(sentence)
@@ -95,13 +96,19 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
     if (others := sizes.keys() - choice.trees.keys()) and not await _runs(target, request):
         names = few(sorted({*map(short_name, others)}), 5)
         target.warn(
-            f"the backup of {names} is not restored:"
-            " those volumes start empty, unless a node still has their data"
+            Chosen.SOME_VOLUMES.note(
+                f"the backup of {names} is not restored:"
+                " those volumes start empty, unless a node still has their data",
+                is_chosen=bool(options.only or options.to),
+            )
         )
     if choice.spared:
         target.warn(
-            f"{few(choice.spared, 5)} is not restored on nodes other than {options.to}; to restore a daemon's"
-            " volumes on all nodes, omit  --to"
+            Chosen.ONE_NODE.note(
+                f"{few(choice.spared, 5)} is not restored on nodes other than {options.to}; to restore a"
+                " daemon's volumes on all nodes, omit  --to",
+                is_chosen=bool(options.to),
+            )
         )
     on_nodes = _announce(target, plan, choice, sizes, "would restore" if options.dry_run else "restoring")
     images = await _images_to_name(target, choice.images, keeps_present=request.only)
@@ -144,8 +151,10 @@ async def _planned(
         if refusal.code != Code.PORT_PUBLISHED or not choice.is_copy:
             raise
         target.warn(
-            f"{refusal.what}, so the restored copy publishes no ports;"
-            " to reach it, use  stratoswarm port-forward"
+            Harmless.FAILS_OPENLY.note(
+                f"{refusal.what}, so the restored copy publishes no ports;"
+                " to reach it, use  stratoswarm port-forward"
+            )
         )
     return await plan(replace(choice.request, deployment=unpublished(choice.request.deployment)))
 
@@ -161,7 +170,11 @@ def _announce(
             target.say(f"{verb} {short_name(name)} ({amount(sizes[tree])}) to {node}")
         else:
             missing = name.split("/")[2].removeprefix(ON_NODE)
-            target.warn(f"{short_name(name)} is skipped: this cluster has no node {missing}")
+            target.warn(
+                Tolerated.INEXACT_RESTORE.note(
+                    f"{short_name(name)} is skipped: this cluster has no node {missing}"
+                )
+            )
     for note in plan.notes:
         target.say(note)
     for warning in plan.warnings:
@@ -182,7 +195,9 @@ async def _images_to_name(
     for name, digest in named.items():
         if present.get(oci.short_name(name), digest) != digest:
             target.warn(
-                f"{name} will point to the image from the backup, for the whole cluster;"
-                f" to get a newer image back, run:  stratoswarm image push {name}"
+                Tolerated.INEXACT_RESTORE.note(
+                    f"{name} will point to the image from the backup, for the whole cluster;"
+                    f" to get a newer image back, run:  stratoswarm image push {name}"
+                )
             )
     return named

@@ -18,6 +18,7 @@ from swarmlet.model.backup_layout import protection_warning
 from swarmlet.model.backups import BackedUpRequest, BackupPlan, BackupRequest, ExportRequest, refuse_updated
 from swarmlet.model.names import few
 from swarmlet.model.sizes import amount
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.transfer import archive, backup_folder
 from swarmlet.transfer.basis import backup_staging
 
@@ -81,7 +82,7 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     for warning in plan.warnings:
         render.warn(warning)
     if protected:
-        render.warn(protection_warning(protected))
+        render.warn(Harmless.KEEPS_MORE.note(protection_warning(protected)))
     if deleted:
         render.say(f"deleted {few(deleted, 3)}")
     api.volumes.record_backup(args.app, BackedUpRequest(made_ms=plan.now_ms, verified=True))

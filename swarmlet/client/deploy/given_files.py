@@ -21,6 +21,7 @@ from swarmlet.manifests.document import MOST_BYTES
 from swarmlet.manifests.files import Files
 from swarmlet.manifests.kubernetes.detection import any_manifest, is_manifest
 from swarmlet.model.names import few
+from swarmlet.model.warning_classes import Harmless, Notice
 
 _ENDINGS: Final = frozenset({".yaml", ".yml", ".json"})
 #: The files by which a folder is the source of manifests, with the command that makes them.
@@ -44,7 +45,7 @@ class Given:
             self.names = [os.fspath(name) for name in ([files] if isinstance(files, str) else files)]
 
     def files(
-        self, environment: Mapping[str, str], warn: Callable[[str], None], *, in_use: bool = False
+        self, environment: Mapping[str, str], warn: Callable[[Notice], None], *, in_use: bool = False
     ) -> tuple[Files, Uploads]:
         """Return the files that the names mean, and what keeps those that the loader measures.
 
@@ -123,7 +124,7 @@ def _manifests(
     names: Sequence[str],
     environment: Mapping[str, str],
     read: Callable[[str], bytes],
-    warn: Callable[[str], None],
+    warn: Callable[[Notice], None],
 ) -> dict[str, bytes]:
     """Return the contents of manifests by the names of their files; nothing if ``names`` mean other files.
 
@@ -152,7 +153,9 @@ def _manifests(
     return files
 
 
-def _in_folder(folder: Path, read: Callable[[str], bytes], warn: Callable[[str], None]) -> dict[str, bytes]:
+def _in_folder(
+    folder: Path, read: Callable[[str], bytes], warn: Callable[[Notice], None]
+) -> dict[str, bytes]:
     paths = sorted(path for path in folder.glob("*") if path.is_file())
     for path in paths:
         _refuse_source(path)
@@ -160,7 +163,7 @@ def _in_folder(folder: Path, read: Callable[[str], bytes], warn: Callable[[str],
     budget = Budget()
     files = {name: data for name, data in contents.items() if is_manifest(data, budget)}
     if files and (others := [name for name in contents if name not in files]):
-        warn(f"skipped these files, which are not manifests: {few(others, 5)}")
+        warn(Harmless.NO_EFFECT.note(f"skipped these files, which are not manifests: {few(others, 5)}"))
     return files
 
 

@@ -15,6 +15,7 @@ from swarmlet.model.deployment_view import Change, DeploymentView
 from swarmlet.model.names import few
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.requests import DeployRequest
+from swarmlet.model.warning_classes import Harmless
 
 #: Refusals that may be about the objects alone: their form or size, too many, another coordinator's version.
 _NOT_STORED: Final = frozenset(
@@ -73,8 +74,10 @@ class ObjectStore:
             reason = refusal.fields.get("detail") if refusal.code == Code.REQUEST_REFUSED else refusal.what
         view = self._deploy_workloads(request)
         self._reporter.warn(
-            f"the Kubernetes objects of {deployment.app} were not stored ({reason}); to make them visible "
-            "to kubectl, run  kubectl apply"
+            Harmless.DETAIL.note(
+                f"the Kubernetes objects of {deployment.app} were not stored ({reason}); to make them visible"
+                " to kubectl, run  kubectl apply"
+            )
         )
         return view
 

@@ -23,6 +23,7 @@ from swarmlet.model.interpreter import Interpreter, explained, is_requirements_f
 from swarmlet.model.interpreter import words as in_words
 from swarmlet.model.spec import File
 from swarmlet.model.uploads import InterpreterView
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest
 
 #: Interpreters for which packages are chosen at a time; most of that is waiting for an index.
@@ -74,7 +75,7 @@ def packages(
         SwarmletError: ``SWL-406`` with what some nodes cannot get, or the coordinator's refusal.
     """
     if asked.warning:
-        reporter.warn(asked.warning)
+        reporter.warn(Harmless.ADVICE.note(asked.warning))
     if not (asked.packages or asked.python_version or asked.requires_python):
         return request
     if (

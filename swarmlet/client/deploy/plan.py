@@ -21,6 +21,7 @@ from swarmlet.manifests.device_kinds import with_kinds
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.system import portable
 from swarmlet.system.pip_commands import missing_package
 
@@ -107,7 +108,7 @@ def plan(
         request = shared_folders.with_copies(request, bundle.shared_later, options.no_copy, reporter)
     request, adoption = replace(request, privileged=options.privileged or UNSET), None
     if warning := image_fetch.other_night(request, options):
-        reporter.warn(warning)
+        reporter.warn(Harmless.DETAIL.note(warning))
     if node is not None:
         request = node.checked(request, uploads.folder)
     if options.adopt:

@@ -22,6 +22,7 @@ from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Port
 from swarmlet.model.unserved_ports import closed_ports, on_nodes
 from swarmlet.model.views import DomainState, DomainView, WorkloadView
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload import ends_by_itself, served_ports
 
 #: Seconds that the programs of a deployment get to listen, and between two tries.
@@ -79,12 +80,14 @@ def _report_network(item: WorkloadView, reporter: Reporter) -> None:
         return
     for domain in item.network.domains:
         is_well = domain.state is not DomainState.FAILED
-        (reporter.say if is_well else reporter.warn)(f"{item.name}: {about_domain(domain)}")
+        (reporter.say if is_well else reporter.warn)(
+            Harmless.STATE.note(f"{item.name}: {about_domain(domain)}")
+        )
     has_failed = any(domain.state is DomainState.FAILED for domain in item.network.domains)
     if has_failed and item.listens is False and not item.condition:
         reporter.say(f"{item.name} may still be starting; to check again:  stratoswarm domains")
     for problem in item.network.problems:
-        reporter.warn(f"{item.name}: {problem}")
+        reporter.warn(Harmless.STATE.note(f"{item.name}: {problem}"))
 
 
 def about_addresses(item: WorkloadView, addresses: str) -> str:
@@ -151,7 +154,9 @@ def warn_taken(changes: Iterable[ChangeView], reporter: Reporter) -> None:
         if change.unserved:
             reasons = closed_ports(change.unserved)
             reporter.warn(
-                f"{change.name} will not be reachable: {reasons}; free the port, or publish another"
+                Harmless.STATE.note(
+                    f"{change.name} will not be reachable: {reasons}; free the port, or publish another"
+                )
             )
 
 
@@ -160,7 +165,7 @@ def tell_domains(changes: Iterable[ChangeView], reporter: Reporter) -> None:
     for change in changes:
         for url, why in change.domains.items():
             if why:
-                reporter.warn(f"{change.name}: {url} would not be served: {why}")
+                reporter.warn(Harmless.STATE.note(f"{change.name}: {url} would not be served: {why}"))
             else:
                 reporter.say(f"{change.name} would get {url}")
 
@@ -175,7 +180,9 @@ def tell_public(changes: Iterable[ChangeView], reporter: Reporter) -> None:
                 note = f" ({one.note})" if one.note else ""
                 port = "any port" if one.what == "any" else f"port {one.what}"
                 if one.is_new:
-                    reporter.warn(f"{change.name}: {port} would be open {where}{note}")
+                    reporter.warn(
+                        Harmless.AS_WRITTEN.note(f"{change.name}: {port} would be open {where}{note}")
+                    )
                 else:
                     reporter.say(f"{change.name}: {port} would stay open {where}{note}")
             elif one.what != "any" and not is_loopback(one.address):
@@ -228,9 +235,13 @@ def check_listening(api: Api, items: Iterable[WorkloadView], reporter: Reporter)
     for (name, why), numbers in grouped.items():
         ports = f"port{'s' * (len(numbers) > 1)} {', '.join(numbers)}" if any(numbers) else "the port"
         if why == _REFUSED:
-            reporter.warn(f"nothing listens on {ports} of {name} yet; see its logs:  stratoswarm logs {name}")
+            reporter.warn(
+                Harmless.STATE.note(
+                    f"nothing listens on {ports} of {name} yet; see its logs:  stratoswarm logs {name}"
+                )
+            )
         else:
-            reporter.warn(f"{ports} of {name} cannot be reached: {why}")
+            reporter.warn(Harmless.STATE.note(f"{ports} of {name} cannot be reached: {why}"))
 
 
 def _closed(api: Api, targets: Sequence[_Target]) -> dict[_Target, str]:

@@ -26,6 +26,7 @@ from swarmlet.manifests.document import Fault
 from swarmlet.manifests.files import Files
 from swarmlet.manifests.loader import load
 from swarmlet.manifests.options import LoadOptions
+from swarmlet.model.warning_classes import Harmless
 
 #: Problems that an error lists.
 _MOST_PROBLEMS: Final = 50
@@ -69,11 +70,11 @@ def read(api: Api, given: Given, options: DeployOptions, reporter: Reporter) -> 
     if bundle.format is not Format.KUBERNETES:
         folder = reading.uploads.folder
         for sentence in outside_files.outside(folder, _sent(bundle, folder)):
-            reporter.warn(sentence)
+            reporter.warn(Harmless.AS_WRITTEN.note(sentence))
         for wanted in bundle.requests[0].workloads:
             entrypoint = wanted.container.entrypoint if wanted.container else ()
             if literal := unreplaced((*entrypoint, *wanted.command), wanted.env):
-                reporter.warn(f"{wanted.name}: {literal}")
+                reporter.warn(Harmless.AS_ORIGINAL.note(f"{wanted.name}: {literal}"))
     return reading
 
 

@@ -16,6 +16,7 @@ from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.volumes import FolderCopy
+from swarmlet.model.warning_classes import Harmless
 
 
 def with_copies(
@@ -28,8 +29,10 @@ def with_copies(
     """
     if not later:
         reporter.warn(
-            "--use-shared has no effect: no volume of the app stands in for a host folder that the file "
-            "mounts by its absolute path"
+            Harmless.NO_EFFECT.note(
+                "--use-shared has no effect: no volume of the app stands in for a host folder that the file "
+                "mounts by its absolute path"
+            )
         )
     known, left_out = [one.host_path for one in later], {*map(posixpath.normpath, no_copy)}
     for path in sorted(left_out.difference(known)) if known else ():

@@ -12,6 +12,7 @@ from swarmlet.client.deploy.options import DeployOptions
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.shells import unreplaced
 from swarmlet.errors import usage_error
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload_requests import SubmitRequest
 from swarmlet.system.pip_commands import missing_package
 
@@ -52,6 +53,6 @@ def request_of(api: Api, fields: Mapping[str, Any], reporter: Reporter) -> Submi
     (request,) = reading.bundle.requests[0].workloads
     entrypoint = request.container.entrypoint if request.container else ()
     if literal := unreplaced((*entrypoint, *request.command), request.env):
-        reporter.warn(literal)
+        reporter.warn(Harmless.AS_ORIGINAL.note(literal))
     reading.uploads.bring(api)
     return replace(request, name=name)

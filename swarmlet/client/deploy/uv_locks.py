@@ -14,6 +14,7 @@ from swarmlet.client.deploy import pip
 from swarmlet.client.deploy.wheel_files import normal_name
 from swarmlet.errors import Code, error
 from swarmlet.manifests.deploy_file.requirements import Locked, Script
+from swarmlet.model.warning_classes import Notice, Tolerated
 
 #: The client is no package for nodes: where a module imports it, it travels as an own module.
 _EXPORT: Final = ("export", "--format=pylock.toml", "--no-header", "--prune=swarmlet")
@@ -25,7 +26,7 @@ _SOURCES: Final = frozenset({"extra-index-url", "find-links", "index", "index-ur
 
 
 def of_project(
-    folder: Path, imported: Collection[str], warn: Callable[[str], None]
+    folder: Path, imported: Collection[str], warn: Callable[[Notice], None]
 ) -> tuple[Locked, ...] | None:
     """Return the packages of the nearest ``uv.lock`` in or above a folder; ``None`` without one.
 
@@ -42,7 +43,7 @@ def of_project(
     if lock is None:
         return None
     if (uv := _program()) is None:
-        warn(f"{lock} is ignored, because uv is not on the PATH")
+        warn(Tolerated.PYTHON_PACKAGES.note(f"{lock} is ignored, because uv is not on the PATH"))
         return None
     project = next((place for place in places if (place / "pyproject.toml").is_file()), lock.parent)
     homes = (project, project / "src")
@@ -52,7 +53,7 @@ def of_project(
     return _export(uv, options, folder, lock)
 
 
-def of_script(script: Script, folder: Path, warn: Callable[[str], None]) -> tuple[Locked, ...] | None:
+def of_script(script: Script, folder: Path, warn: Callable[[Notice], None]) -> tuple[Locked, ...] | None:
     """Return the packages of a script that has a lock, or settings for uv; else ``None``.
 
     Raises:
@@ -72,7 +73,11 @@ def of_script(script: Script, folder: Path, warn: Callable[[str], None]) -> tupl
         raise error(
             Code.NO_PACKAGES, detail=detail, hint="install uv, or specify the requirements explicitly"
         )
-    warn(f"{lock if has_lock else 'the tool.uv table of the script'} is ignored, because {why}")
+    warn(
+        Tolerated.PYTHON_PACKAGES.note(
+            f"{lock if has_lock else 'the tool.uv table of the script'} is ignored, because {why}"
+        )
+    )
     return None
 
 

@@ -28,6 +28,7 @@ from swarmlet.model.oci import short_name
 from swarmlet.model.pulls import Finding
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.views import WorkloadView
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.system import portable
 from swarmlet.transfer.messages import Tree
@@ -76,8 +77,10 @@ class Adoption:
             reporter.say(f"{where} becomes the volume {workload}/{name} on {self._plan.nodes[volume.tree]}")
         if others := sorted({one.service for one in self._running} - {spec.name for spec in specs}):
             reporter.warn(
-                "these services of the Compose project will also be stopped, although they are not part of "
-                f"this deployment: {few(others, 5)}"
+                Harmless.AS_WRITTEN.note(
+                    "these services of the Compose project will also be stopped, although they are not part"
+                    f" of this deployment: {few(others, 5)}"
+                )
             )
 
     @property
@@ -116,8 +119,10 @@ class Adoption:
             return changes
         if waking := [one.service for one in self._containers if not self._engine.keep_stopped(one)]:
             self._reporter.warn(
-                f"the old Compose containers of {few(waking, 5)} may start again at the next boot; to remove"
-                " them, run  docker compose down"
+                Harmless.AS_WRITTEN.note(
+                    f"the old Compose containers of {few(waking, 5)} may start again at the next boot; to"
+                    " remove them, run  docker compose down"
+                )
             )
         self._reporter.say(
             f"{self._app} now runs in the cluster. The Docker Compose containers are stopped and keep their "
@@ -139,7 +144,9 @@ class Adoption:
                 yield Finding(spec.name, image, ran.digest, is_new=True)
             elif not ran.is_meant and short_name(ran.name) != short_name(image):
                 self._reporter.warn(
-                    f"Compose ran {spec.name} with {ran.name}; its data will now be used by {image}"
+                    Harmless.ADVICE.note(
+                        f"Compose ran {spec.name} with {ran.name}; its data will now be used by {image}"
+                    )
                 )
             elif not ran.is_meant and "@" not in image:
                 raise error(Code.COMPOSE_IMAGE_MOVED, name=spec.name, image=image)
@@ -163,7 +170,9 @@ class Adoption:
         try:
             self._stop_ours()
         except SwarmletError as failure:
-            self._reporter.warn(f"{failure.what}; next: stratoswarm stop --app {self._app}")
+            self._reporter.warn(
+                Harmless.STATE.note(f"{failure.what}; next: stratoswarm stop --app {self._app}")
+            )
         for container in self._running:
             self._engine.start(container)
         self._reporter.say(f"{self._app} is running in Docker Compose again, with its data unchanged")

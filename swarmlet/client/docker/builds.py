@@ -28,6 +28,7 @@ from swarmlet.model.oci import short_name
 from swarmlet.model.profile import container_architecture
 from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.uploads import ImageView
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload_requests import SubmitRequest
 from swarmlet.system import portable
 
@@ -250,7 +251,7 @@ def _build_for_all(
             if _FOREIGN in output
             else (output.splitlines() or ["the build printed no error message"])[-1]
         )
-        reporter.warn(f"{name} was not built for {platform_name}: {reason}")
+        reporter.warn(Harmless.FAILS_OPENLY.note(f"{name} was not built for {platform_name}: {reason}"))
     return builder, list(dict.fromkeys(images.values()))
 
 
@@ -260,7 +261,7 @@ def _pass_on(lines: Sequence[str], reporter: Reporter) -> None:
         reporter.pass_on("\n".join(lines))
     else:
         for line in lines:
-            reporter.warn(line)
+            reporter.warn(Harmless.STATE.note(line))
 
 
 def _platforms(api: Api) -> Sequence[str]:

@@ -61,9 +61,9 @@ def _find_refusal(api: Api, request: DeployRequest, engine: ComposeEngine) -> Sw
         )
         name = "" if app in map(to_node_name, alike) else f"-p {alike[0]} "
         adopt = f"{first}add  {name}--adopt"
-        return error(Code.COMPOSE_HAS_DATA, app=app, data="data", instead="empty", adopt=adopt)
+        return error(Code.COMPOSE_HAS_DATA, app=app, data="data", how="empty", adopt=adopt)
     # After an adoption that went well, the containers ended before the cluster first used the data.
     if any(one.is_up or engine.ended_ms(one) > max(uses_ms) for one in containers):
-        instead, adopt = "with the cluster's older data", "add  --adopt --replace"
-        return error(Code.COMPOSE_HAS_DATA, app=app, data="newer data", instead=instead, adopt=adopt)
+        how, adopt = "with the cluster's older data", "add  --adopt --replace"
+        return error(Code.COMPOSE_HAS_DATA, app=app, data="newer data", how=how, adopt=adopt)
     return None

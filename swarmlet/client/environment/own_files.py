@@ -14,6 +14,7 @@ from swarmlet.client.folder_archive import FolderEntry
 from swarmlet.client.uploads import Local, from_bytes, from_entries, look
 from swarmlet.errors import Code, error
 from swarmlet.model.names import few
+from swarmlet.model.warning_classes import Notice, Tolerated
 
 #: Bytes of a package above which its largest files are named, and above which it is refused.
 _LARGE, _MOST = 20 * 10**6, 10**9
@@ -24,7 +25,7 @@ _COMPILED: Final = (".so", ".pyd", ".dylib")
 _BY_PRODUCTS: Final = (".pyc", ".log", ".bak", ".orig", "~")
 
 
-def packed(modules: Mapping[str, Sequence[Path]], warn: Callable[[str], None]) -> list[Local]:
+def packed(modules: Mapping[str, Sequence[Path]], warn: Callable[[Notice], None]) -> list[Local]:
     """Return top-level modules and packages under their names; packages without what git ignores.
 
     Raises:
@@ -44,7 +45,7 @@ def described(descriptions: Mapping[str, str]) -> list[Local]:
     return [from_bytes(text.encode(), path) for path, text in sorted(descriptions.items())]
 
 
-def _merged(paths: Sequence[Path], target: str, warn: Callable[[str], None]) -> Iterator[Local]:
+def _merged(paths: Sequence[Path], target: str, warn: Callable[[Notice], None]) -> Iterator[Local]:
     """Yield the folders of a namespace package as one; as for an import, the first one with a name counts."""
     regular = [path for path in paths if not path.is_dir() or (path / "__init__.py").exists()]
     if regular or len(paths) == 1:
@@ -62,12 +63,16 @@ def _is_shown(name: str) -> bool:
     return name[0] != "." and name not in folder_archive.LEFT_OUT
 
 
-def _package(folder: Path, target: str, warn: Callable[[str], None]) -> Local:
+def _package(folder: Path, target: str, warn: Callable[[Notice], None]) -> Local:
     files = _files(folder, warn)
     if compiled := [file for file in files if file.path.endswith(_COMPILED)]:
         files = [file for file in files if not file.path.endswith(_COMPILED)]
         if folder.name != "swarmlet":  # the client needs no native part
-            warn(f"{folder / compiled[0].path} is compiled for this machine, and is not sent")
+            warn(
+                Tolerated.PYTHON_PACKAGES.note(
+                    f"{folder / compiled[0].path} is compiled for this machine, and is not sent"
+                )
+            )
     size = sum(file.size for file in files)
     if size > _LARGE:
         largest = sorted(files, key=lambda file: -file.size)[:_NAMED]
@@ -79,12 +84,12 @@ def _package(folder: Path, target: str, warn: Callable[[str], None]) -> Local:
                 f"{_MOST // 10**9} GB"
             )
             raise error(Code.NOT_SENT, subject=f"the package {folder}", detail=detail, hint=hint)
-        warn(f"the package {folder} is sent to the nodes: {detail}")
+        warn(Tolerated.PYTHON_PACKAGES.note(f"the package {folder} is sent to the nodes: {detail}"))
     parents = {parent.as_posix() for file in files for parent in Path(file.path).parents[:-1]}
     return from_entries(folder, sorted([*files, *(FolderEntry(path, 0o40755) for path in parents)]), target)
 
 
-def _files(folder: Path, warn: Callable[[str], None]) -> list[FolderEntry]:
+def _files(folder: Path, warn: Callable[[Notice], None]) -> list[FolderEntry]:
     """Return the files of a package that are neither hidden nor ignored; ignored modules still count."""
     found = []
     for parent, folders, names in os.walk(folder, followlinks=True):
@@ -101,7 +106,11 @@ def _files(folder: Path, warn: Callable[[str], None]) -> list[FolderEntry]:
     )
     skipped = sorted(path for path in ignored & relative.keys() if not path.endswith(_BY_PRODUCTS))
     if skipped and folder.name != "swarmlet":
-        warn(f"{few(skipped, _NAMED)} in {folder} is not sent, because Git ignores it")
+        warn(
+            Tolerated.PYTHON_PACKAGES.note(
+                f"{few(skipped, _NAMED)} in {folder} is not sent, because Git ignores it"
+            )
+        )
     return [
         FolderEntry(path, one.st_mode, one.st_size) for path, one in relative.items() if path not in ignored
     ]

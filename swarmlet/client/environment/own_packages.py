@@ -16,6 +16,7 @@ from swarmlet.client.environment import installed, package_cache
 from swarmlet.client.environment.installed_files import Files
 from swarmlet.client.uploads import Uploads
 from swarmlet.model.interpreter import Interpreter
+from swarmlet.model.warning_classes import Notice, Tolerated
 
 #: The local part of a version that only names the hardware of a build, as PyTorch's do.
 _HARDWARE: Final = re.compile(r"\+(cpu|cu\d+|rocm|xpu)")
@@ -36,7 +37,7 @@ class OwnPackages:
     def __init__(self, uploads: Uploads) -> None:
         self._uploads = uploads
         #: Where nodes get another build than the installed one.
-        self.warnings: list[str] = []
+        self.warnings: list[Notice] = []
         self._files: dict[str, Files | None] = {}
         self._verdicts: dict[str, bool] = {}
 
@@ -98,8 +99,10 @@ class OwnPackages:
         is_other_build = files.version != version and bool(_HARDWARE.search(files.version))
         if is_other_build and not is_locked:
             self.warnings.append(
-                f"{name} has version {files.version} on this machine, but nodes get {version}; to use your "
-                "build, add its index to pip's configuration"
+                Tolerated.PYTHON_PACKAGES.note(
+                    f"{name} has version {files.version} on this machine, but nodes get {version}; to use"
+                    " your build, add its index to pip's configuration"
+                )
             )
         if is_other_build or not files.is_of_wheel:
             same, different = files.likeness(wheel)
@@ -121,14 +124,18 @@ class OwnPackages:
         if here is not None and wheel_files.name_of(here.name).tags & files.tags:
             if (is_published := files.is_exactly(here)) and different:
                 self.warnings.append(
-                    f"nodes get {wheel.name}, in which {different[0]} differs from your installed copy"
+                    Tolerated.PYTHON_PACKAGES.note(
+                        f"nodes get {wheel.name}, in which {different[0]} differs from your installed copy"
+                    )
                 )
             return is_published
         if files.is_direct or different or not same:
             return False
         self.warnings.append(
-            f"your build of {name} is not compatible with all nodes, so they get {wheel.name} from pip's "
-            "index. Its Python files match yours, but its compiled code cannot be compared"
+            Tolerated.PYTHON_PACKAGES.note(
+                f"your build of {name} is not compatible with all nodes, so they get {wheel.name} from pip's "
+                "index. Its Python files match yours, but its compiled code cannot be compared"
+            )
         )
         return True
 

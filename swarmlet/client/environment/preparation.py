@@ -22,6 +22,7 @@ from swarmlet.client.uploads import Local, Uploads, bring, look
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.manifests.deploy_file.requirements import Locked, Requirements
 from swarmlet.model.uploads import InterpreterView
+from swarmlet.model.warning_classes import Tolerated
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest
 
@@ -207,8 +208,10 @@ def _with_installed(
                 raise
         choice = _with_own(api, asked, nodes, reporter)
         reporter.warn(
-            "the requirements conflict with some installed versions of their dependencies, so pip chose "
-            "other versions"
+            Tolerated.PYTHON_PACKAGES.note(
+                "the requirements conflict with some installed versions of their dependencies, so pip chose "
+                "other versions"
+            )
         )
         return choice
     return _with_own(api, asked, nodes, reporter)

@@ -12,6 +12,7 @@ from swarmlet.client.deploy.wheel_files import normal_name
 from swarmlet.errors import usage_error
 from swarmlet.manifests.deploy_file.requirements import Locked, Requirements, requirements_of
 from swarmlet.manifests.deploy_file.script_metadata import MOST_SCRIPT_BYTES, metadata
+from swarmlet.model.warning_classes import Notice, Tolerated
 
 #: The client is no package for nodes: where a module imports it, it travels as an own module.
 _CLIENT: Final = re.compile(r"swarmlet(?![\w.-])", re.IGNORECASE)
@@ -29,7 +30,7 @@ def chosen(
     given: Sequence[str] | None,
     script: Path | None,
     modules: Collection[str],
-    warn: Callable[[str], None],
+    warn: Callable[[Notice], None],
     missing: Collection[str] = (),
 ) -> Source:
     """Return the first source that names packages, pinned to the installed versions where these fit.
@@ -59,7 +60,7 @@ def chosen(
 
 
 def without_block(
-    folder: Path, modules: Collection[str], warn: Callable[[str], None], missing: Collection[str]
+    folder: Path, modules: Collection[str], warn: Callable[[Notice], None], missing: Collection[str]
 ) -> Source:
     """Return the packages of a program in ``folder`` that names none itself; else as :func:`chosen`."""
     locked = uv_locks.of_project(folder, missing, warn)
@@ -75,7 +76,7 @@ def has_block(script: Path) -> bool:
 
 
 def _with_imported(
-    locked: tuple[Locked, ...], origin: str, modules: Collection[str], warn: Callable[[str], None]
+    locked: tuple[Locked, ...], origin: str, modules: Collection[str], warn: Callable[[Notice], None]
 ) -> Source:
     """Return the packages of a lock, and the installed ones that the code imports and the lock lacks."""
     lines = tuple(one.line for one in locked)
@@ -89,7 +90,10 @@ def _with_imported(
         own = [one for one in locked if one.name == name]
         if not any(installed.satisfying(one._replace(marker="").line) for one in own):
             warn(
-                f"nodes get {name} {own[0].version} from {origin}, but this program runs with another version"
+                Tolerated.PYTHON_PACKAGES.note(
+                    f"nodes get {name} {own[0].version} from {origin}, but this program runs with another"
+                    " version"
+                )
             )
     further = installed.pinned([name for name in imported if name not in named], with_loaded=True)
     return Source((*lines, *(line for line in further if normal_name(line) not in named)), origin, locked)
@@ -103,14 +107,14 @@ def _pinned(requirements: Sequence[str]) -> tuple[str, ...]:
     return tuple(installed.pinned(others))
 
 
-def _of_block(script: Path, warn: Callable[[str], None]) -> Requirements | None:
+def _of_block(script: Path, warn: Callable[[Notice], None]) -> Requirements | None:
     """Return what the block of a script asks for, if it has one; raise ``SWL-400`` for its faults."""
     try:
         asked = requirements_of(None, "", _beginning(script), str(script))
     except ValueError as fault:
         raise usage_error(f"{script}: {fault}", "correct the  # /// script  block of that file") from None
     if asked.warning:
-        warn(asked.warning)
+        warn(Tolerated.PYTHON_PACKAGES.note(asked.warning))
     return asked if has_block(script) else None
 
 

@@ -12,6 +12,7 @@ from swarmlet.client.uploads import Local
 from swarmlet.manifests.deploy_file.requirements import MAIN
 from swarmlet.model.names import few
 from swarmlet.model.spec import File
+from swarmlet.model.warning_classes import Harmless, Notice
 
 _NAMED: Final = 5
 
@@ -33,7 +34,7 @@ class ScriptNeeds(NamedTuple):
 def needs_of(
     script: Path,
     taken: Collection[str],
-    warn: Callable[[str], None],
+    warn: Callable[[Notice], None],
     *,
     has_requirements: bool,
     is_library: bool,
@@ -64,12 +65,18 @@ def needs_of(
 
 
 def warn_of_lacking(
-    imported: Collection[str], provided: Collection[str], files: Iterable[File], warn: Callable[[str], None]
+    imported: Collection[str],
+    provided: Collection[str],
+    files: Iterable[File],
+    warn: Callable[[Notice], None],
 ) -> None:
     """Warn of top-level modules that neither the packages nor the files of a workload have."""
     in_files = {file.path.partition("/")[0].partition(".")[0] for file in files}
     if lacking := sorted({*imported} - {*provided, *in_files}):
         names = few(lacking, _NAMED)
         warn(
-            f"the nodes will not have {names}: the code imports it, but none of the requirements provides it"
+            Harmless.FAILS_OPENLY.note(
+                f"the nodes will not have {names}: the code imports it, but none of the requirements provides"
+                " it"
+            )
         )

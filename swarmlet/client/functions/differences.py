@@ -21,6 +21,7 @@ from swarmlet.client.environment import imports
 from swarmlet.client.functions.places import Places
 from swarmlet.client.functions.worker import module_state, watch
 from swarmlet.model.names import few
+from swarmlet.model.warning_classes import Notice, Tolerated
 
 #: The most warnings of one kind, and the most names in one warning.
 _MOST: Final = 3
@@ -32,7 +33,7 @@ _PAUSE_FACTOR: Final = 100
 class Differences:
     """Compares the findings of workers (``worker/watch.py``) with this machine. Threads may share it."""
 
-    def __init__(self, places: Places, warn: Callable[[str], None]) -> None:
+    def __init__(self, places: Places, warn: Callable[[Notice], None]) -> None:
         self._places, self._warn = places, warn
         self._checksums: dict[str, str] = {}
         self._seen = set[tuple[str, str]]()
@@ -66,14 +67,17 @@ class Differences:
                     self._warn_once(kind, self._warning(kind, name, detail))
             if values:
                 self._warn(
-                    f"the nodes have a different value for {few(values, _MOST)} than your program, because "
-                    "they import your modules anew: set it in an initializer, or pass it as an argument"
+                    Tolerated.PYTHON_STATE.note(
+                        f"the nodes have a different value for {few(values, _MOST)} than your program,"
+                        " because they import your modules anew: set it in an initializer, or pass it as an"
+                        " argument"
+                    )
                 )
 
     def _warn_once(self, kind: str, text: str) -> None:
         if text and text not in self._warnings[kind]:
             self._warnings[kind].add(text)
-            self._warn(text)
+            self._warn(Tolerated.PYTHON_STATE.note(text))
 
     def _warning(self, kind: str, name: str, detail: str) -> str:
         if kind == watch.WRITTEN:
@@ -115,7 +119,7 @@ class Edits:
         warn: Takes the warning.
     """
 
-    def __init__(self, paths: Sequence[Path], owner: str, warn: Callable[[str], None]) -> None:
+    def __init__(self, paths: Sequence[Path], owner: str, warn: Callable[[Notice], None]) -> None:
         self._paths, self._owner, self._warn = paths, owner, warn
         self._sent = {*islice(_files_in(paths), _MOST_FILES)}
         self._next_look = 0.0
@@ -129,8 +133,10 @@ class Edits:
             if changed:
                 self._paths = ()
                 self._warn(
-                    f"{min(changed)[0]} has changed, but the workers keep the files that they started with: "
-                    f"create a new {self._owner} to send it"
+                    Tolerated.PYTHON_STATE.note(
+                        f"{min(changed)[0]} has changed, but the workers keep the files that they started"
+                        f" with: create a new {self._owner} to send it"
+                    )
                 )
 
 

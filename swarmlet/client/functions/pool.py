@@ -29,6 +29,7 @@ from swarmlet.model.causes import Why, cause_of
 from swarmlet.model.requests import ScaleRequest
 from swarmlet.model.spec import Mode
 from swarmlet.model.views import AssignmentView, WaitsFor
+from swarmlet.model.warning_classes import Harmless
 
 #: Seconds that idle workers stay for another call.
 IDLE_S: Final = 30.0
@@ -260,7 +261,7 @@ class Pool:
             self.on_full()
         if now - self._connected > _WARN_S and view.reason and not self._is_warned:
             self._is_warned = True
-            TERMINAL.warn(f"{view.name} is {start_faults.status(view)}")
+            TERMINAL.warn(Harmless.STATE.note(f"{view.name} is {start_faults.status(view)}"))
 
     # ---- one replica; each has a thread
 

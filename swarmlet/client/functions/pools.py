@@ -24,6 +24,7 @@ from swarmlet.client.functions.terminal import TERMINAL
 from swarmlet.client.functions.worker_request import worker_request
 from swarmlet.client.reporter import Reporter
 from swarmlet.model.spec import Mode
+from swarmlet.model.warning_classes import Harmless, Notice
 
 #: Seconds after which a program without a line of progress is told why it waits.
 _SLOW_S: Final = 5.0
@@ -101,7 +102,7 @@ class _Shown:
         self._reporter.say(text)
         TERMINAL.progress(text)
 
-    def warn(self, text: str) -> None:
+    def warn(self, text: Notice) -> None:
         TERMINAL.progress("")
         self._reporter.warn(text)
 
@@ -186,7 +187,7 @@ class Submitter:
     @contextlib.contextmanager
     def _preparing(self) -> Iterator[None]:
         """Tell the user of a long preparation, if no line of progress does."""
-        notice = threading.Timer(_SLOW_S, self._reporter.warn, [_SLOW])
+        notice = threading.Timer(_SLOW_S, self._reporter.warn, [Harmless.STATE.note(_SLOW)])
         if not self._shows:
             notice.start()
         try:

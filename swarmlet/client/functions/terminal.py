@@ -8,6 +8,7 @@ import sys
 import threading
 
 from swarmlet.client.log_reporter import logger
+from swarmlet.model.warning_classes import Notice
 
 
 class Terminal:
@@ -25,7 +26,7 @@ class Terminal:
             _write(lines, is_error=is_error)
             self.progress(line)
 
-    def warn(self, text: str) -> None:
+    def warn(self, text: Notice) -> None:
         """Remove the line of progress, and log a warning."""
         self.progress("")
         logger.warning(text)

@@ -26,6 +26,7 @@ from swarmlet.model.outputs import is_output, lacks_output, undeclared
 from swarmlet.model.requests import FilesRequest, OutputsRequest
 from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.views import AssignmentView, Goal, WorkloadView
+from swarmlet.model.warning_classes import Harmless, Notice
 from swarmlet.model.workload import ends_by_itself
 from swarmlet.system import portable
 from swarmlet.workloads.file_copy import as_text, missing_folder
@@ -186,7 +187,7 @@ def newest_tasks(view: WorkloadView, replica: int | None = None) -> list[Assignm
 
 
 def open_source(
-    api: Api, view: WorkloadView, path: str, replica: int | None, warn: Callable[[str], None]
+    api: Api, view: WorkloadView, path: str, replica: int | None, warn: Callable[[Notice], None]
 ) -> Remote:
     """Open a path to copy from: among the outputs of an ended task, else inside a running replica.
 
@@ -219,7 +220,11 @@ def open_source(
             raise
         return open_remote(kept=True)  # says that the task has not ended, unless it has by now
     if {task.state for task in newest_tasks(view, replica)} != {AssignmentState.SUCCEEDED}:
-        warn(f"{path} may be incomplete: the task {'did not succeed' if has_ended else 'is still running'}")
+        warn(
+            Harmless.STATE.note(
+                f"{path} may be incomplete: the task {'did not succeed' if has_ended else 'is still running'}"
+            )
+        )
     return remote
 
 

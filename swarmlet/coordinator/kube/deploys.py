@@ -35,6 +35,7 @@ from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS, row_of
 from swarmlet.manifests.kubernetes.tables import KINDS
 from swarmlet.model.deployment_view import ChangeView, DeploymentView
 from swarmlet.model.objects import ObjectList, ObjectsRequest
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload import ends_by_itself
 
 #: The kinds that outlast ``--prune``, as secrets and volumes do.
@@ -190,7 +191,9 @@ class _Deployment:
                 self._staging.records[key] = self._linked(key, record, result)
             elif result.is_ready and self._follows(record) and digest_of(key, result) != record.deployed:
                 self._staging.warnings.append(
-                    f"{key} is not in these files, but is updated because it depends on them"
+                    Harmless.AS_ORIGINAL.note(
+                        f"{key} is not in these files, but is updated because it depends on them"
+                    )
                 )
                 self._staging.records[key] = replace(record, waits=HELD)
 

@@ -52,6 +52,7 @@ from swarmlet.model.sizes import amount
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Verified, key_of
+from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
 from swarmlet.model.workload import keeps_running
 
 #: Seconds for which a backup or a restore waits for a node whose connection ended.
@@ -67,10 +68,10 @@ def why_unreachable(cluster: ClusterState, node: NodeRecord) -> str:
     return ""
 
 
-def backup_warnings(cluster: ClusterState, application: Application) -> tuple[str, ...]:
+def backup_warnings(cluster: ClusterState, application: Application) -> tuple[Notice, ...]:
     """Return a sentence for each thing that a backup lacks."""
     owners = owners_by_node(cluster, application)
-    warnings: list[str] = []
+    warnings: list[Notice] = []
     copied = {(owner.workload, owner.replica) for on_node in owners.values() for owner in on_node}
     first = application.workloads[0]
     ids = cluster.names.of_app(first.spec.app) if first.spec.app else {first.workload_id}
@@ -83,14 +84,24 @@ def backup_warnings(cluster: ClusterState, application: Application) -> tuple[st
     }
     if left_out:
         warnings.append(
-            f"the backup does not include {few(sorted(left_out), 10)}: it covers only the volumes of the"
-            f" current replicas of {application.name}; deploy the missing replicas to include their volumes"
+            Tolerated.PARTIAL_BACKUP.note(
+                f"the backup does not include {few(sorted(left_out), 10)}: it covers only the volumes of the"
+                f" current replicas of {application.name}; deploy the missing replicas to include their"
+                " volumes"
+            )
         )
     if idle := without_command(cluster, application):
-        warnings.append(f"the backup command of {few(idle, 5)} is skipped: it needs a running replica")
+        warnings.append(
+            Tolerated.PARTIAL_BACKUP.note(
+                f"the backup command of {few(idle, 5)} is skipped: it needs a running replica"
+            )
+        )
     warnings += version_warnings(cluster, application)
     specs = [row.spec for row in application.workloads]
-    return tuple(filter(None, (*warnings, why_not_copied(specs), why_not_backed_up(specs))))
+    warnings += map(
+        Tolerated.HOST_FOLDERS.note, filter(None, (why_not_copied(specs), why_not_backed_up(specs)))
+    )
+    return tuple(warnings)
 
 
 def without_command(cluster: ClusterState, application: Application) -> list[str]:
@@ -266,9 +277,13 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
         verified = Verified(lender.node_uid, request.folder)
         await mark_backed_up(steps, application, made_ms, verified)
     if written.protected:
-        job.warn(protection_warning(written.protected))
+        job.warn(Harmless.KEEPS_MORE.note(protection_warning(written.protected)))
     if misses_folder(cluster, lender.node_uid, request.folder):
-        job.warn(f"the off-site copies do not include the host folder {request.folder} on {lender.name}")
+        job.warn(
+            Harmless.AS_WRITTEN.note(
+                f"the off-site copies do not include the host folder {request.folder} on {lender.name}"
+            )
+        )
     deleted = f"; deleted {few(written.deleted, 3)}" if written.deleted else ""
     job.report(f"wrote {written.path} on {lender.name} ({amount(written.size)}, verified){deleted}")
 

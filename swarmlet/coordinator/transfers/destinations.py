@@ -17,6 +17,7 @@ from swarmlet.model.offsite import OFFSITE_APP, OffsiteRequest
 from swarmlet.model.offsite_workload import LOCAL_ONLY
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import BackupPolicy
+from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -158,26 +159,30 @@ def _describe_miss(app: str, folder: str, lender: NodeRecord) -> str:
 
 def folder_warnings(
     cluster: ClusterState, app: str, policies: Iterable[BackupPolicy | None]
-) -> tuple[str, ...]:
+) -> tuple[Notice, ...]:
     """Return a warning for each folder of a deployment's scheduled backups that has a problem."""
     notes = (schedule_note(cluster, app, policy) for policy in policies if policy and policy.schedule)
-    return tuple(dict.fromkeys(str(note) for note in notes if note))
+    return tuple(dict.fromkeys(Tolerated.PARTIAL_BACKUP.note(str(note)) for note in notes if note))
 
 
-def offsite_warnings(cluster: ClusterState) -> tuple[str, ...]:
+def offsite_warnings(cluster: ClusterState) -> tuple[Notice, ...]:
     """Return a warning for all data of running apps that does not reach the off-site copies by itself."""
     scheduled = schedules(cluster)
     notes = (schedule_note(cluster, name, scheduled[name][1]) for name in sorted(scheduled))
-    warnings = [str(note) for note in notes if note]
+    warnings = [Tolerated.PARTIAL_BACKUP.note(str(note)) for note in notes if note]
     if names := sorted(_apps_with_volumes(cluster) - scheduled.keys() - {OFFSITE_APP, proxy_workload.APP}):
         warnings.append(
-            f"no backups are scheduled for {few(names, 10)}; only backups that you make into the copied"
-            " folder go off site"
+            Harmless.ADVICE.note(
+                f"no backups are scheduled for {few(names, 10)}; only backups that you make into the copied"
+                " folder go off site"
+            )
         )
     if folders := sorted({*_missed_folders(cluster)}):
         warnings.append(
-            f"apps write to host folders that are not copied off site: {few(folders, 10)};  --also NAME "
-            " adds a folder of the node that makes the copies"
+            Harmless.ADVICE.note(
+                f"apps write to host folders that are not copied off site: {few(folders, 10)};  --also NAME "
+                " adds a folder of the node that makes the copies"
+            )
         )
     return tuple(warnings)
 

@@ -36,6 +36,7 @@ from swarmlet.model.records import AssignmentRecord, NodeRecord
 from swarmlet.model.sizes import amount
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Kept
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload import ends_by_itself
 
 #: Seconds to wait for a node whose connection ended: while the replicas run, and while they are stopped.
@@ -127,8 +128,10 @@ class Move:
         await pin_images(self._steps, digests)
         for row in map(rows.__getitem__, digests):
             self._job.warn(
-                f"{row.spec.own_name} keeps its current image, although {row.spec.image} now refers to a"
-                " different image; to update it, use  deploy --pull"
+                Harmless.AS_BEFORE.note(
+                    f"{row.spec.own_name} keeps its current image, although {row.spec.image} now refers to a"
+                    " different image; to update it, use  deploy --pull"
+                )
             )
 
     async def _copy(self, source: NodeRecord, target: NodeRecord, passes: Passes, patience_s: float) -> None:

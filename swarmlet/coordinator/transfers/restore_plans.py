@@ -28,6 +28,7 @@ from swarmlet.model.pins import pin_of, without_pins
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import owners
+from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
 
@@ -192,21 +193,25 @@ def staying_idle(cluster: ClusterState, specs: Sequence[WorkloadSpec], names: Co
     return idle
 
 
-def idle_warnings(names: Collection[str]) -> Iterator[str]:
+def idle_warnings(names: Collection[str]) -> Iterator[Notice]:
     """Yield a warning if a restore does not start some workloads."""
     if names:
         yield (
-            f"{few(sorted(names), 5)} had no replicas when the backup was made, and will not be started; to"
-            " start a service, run  stratoswarm scale APP/NAME 1"
+            Harmless.AS_BEFORE.note(
+                f"{few(sorted(names), 5)} had no replicas when the backup was made, and will not be started;"
+                " to start a service, run  stratoswarm scale APP/NAME 1"
+            )
         )
 
 
-def repeat_warnings(specs: Sequence[WorkloadSpec]) -> Iterator[str]:
+def repeat_warnings(specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
     """Yield a warning if services wait for tasks, such as a migration, which a restore runs again."""
     if names := sorted(spec.own_name for spec in awaited_among(specs) if ends_by_itself(spec)):
         yield (
-            f"{few(names, 5)} will run again on the restored data; a task that is not safe to repeat may fail"
-            " or add data twice"
+            Tolerated.INEXACT_RESTORE.note(
+                f"{few(names, 5)} will run again on the restored data; a task that is not safe to repeat may"
+                " fail or add data twice"
+            )
         )
 
 

@@ -17,6 +17,7 @@ from swarmlet.coordinator.transfers.application_lookup import Application
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.states import AssignmentState
+from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
 from swarmlet.model.workload import WorkloadSpec, with_current_domains, with_schedule_of
 
 
@@ -55,23 +56,27 @@ def data_images(cluster: ClusterState, application: Application) -> dict[str, st
     return {spec.own_name: image for spec in specs if (image := exact_image(spec))}
 
 
-def version_warnings(cluster: ClusterState, application: Application) -> Iterator[str]:
+def version_warnings(cluster: ClusterState, application: Application) -> Iterator[Notice]:
     """Yield a sentence for each chosen version that is not the newest one, or is not known to work."""
     for row in application.workloads:
         name, current = row.spec.own_name, cluster.workloads[row.workload_id]
         runs = (cluster.workloads[one] for one in cluster.names.named(row.spec.name))
         if row.version != current.version:
             yield (
-                f"the backup contains version {row.version} of {name}, because the deployment of version"
-                f" {current.version} has not succeeded so far"
+                Harmless.STATE.note(
+                    f"the backup contains version {row.version} of {name}, because the deployment of version"
+                    f" {current.version} has not succeeded so far"
+                )
             )
         elif _is_unfinished(row):
             yield (
-                f"the backup contains version {row.version} of {name}, whose update has not finished; back up"
-                " again after the update"
+                Tolerated.PARTIAL_BACKUP.note(
+                    f"the backup contains version {row.version} of {name}, whose update has not finished;"
+                    " back up again after the update"
+                )
             )
         elif any(run.created_ms > row.created_ms and run.spec.app == row.spec.app for run in runs):
-            yield f"the backup contains {name} as it was in its last successful run"
+            yield Harmless.STATE.note(f"the backup contains {name} as it was in its last successful run")
 
 
 def _is_unfinished(row: WorkloadRecord) -> bool:

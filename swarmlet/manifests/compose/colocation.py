@@ -12,9 +12,11 @@ from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.network_plan import find_clashes, is_partly_shared, plan_networks
 from swarmlet.manifests.compose.service import Service
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.values import parts_of, text_of
 from swarmlet.model.names import to_node_name
 from swarmlet.model.spec import MOST_LOCAL_NAMES, SERVICE_NAME, UNREACHABLE_NAME
+from swarmlet.model.warning_classes import Chosen
 from swarmlet.model.workload import MOST_NAMES
 
 _TOO_MANY_NAMES: Final = (
@@ -22,7 +24,7 @@ _TOO_MANY_NAMES: Final = (
 )
 
 
-def is_spread(top: Mapping[str, Value], lost: list[Fault]) -> bool:
+def is_spread(top: Mapping[str, Value], lost: list[Loss]) -> bool:
     """Return whether the services spread over nodes; ``lost`` gets what that means for their names."""
     choice = top.get("x-together")
     if choice is not None and text_of(choice).lower() == "false":
@@ -30,29 +32,32 @@ def is_spread(top: Mapping[str, Value], lost: list[Fault]) -> bool:
             "is false, so the services are spread over nodes and can reach each other by name only on TCP "
             "ports. Unless nodes connect directly, connections between them need the coordinator"
         )
-        lost.append(choice.fault(text))
+        lost.append(classify(Chosen.SPREAD, choice.fault(text)))
         return True
     return False
 
 
-def unordered(services: Mapping[str, Service]) -> Iterator[Fault]:
+def unordered(services: Mapping[str, Service]) -> Iterator[Loss]:
     """Yield what is lost of the order and the networks of services on several nodes."""
     for service in services.values():
         for place in service.after.values():
             if text_of(place) != "started":
-                yield place.fault(
-                    "is not waited for: the service starts immediately, and restarts until its dependencies "
-                    "are reachable"
+                yield classify(
+                    Chosen.SPREAD,
+                    place.fault(
+                        "is not waited for: the service starts immediately, and restarts until its"
+                        " dependencies are reachable"
+                    ),
                 )
         if service.network_of is not None:
             yield Difference.SPREAD_VPN.at(service.network_of)
-    lost = list[Fault]()
+    lost = list[Loss]()
     if planned := plan_networks({name: service.joined for name, service in services.items()}, lost):
         yield _lose_networks(planned)
     yield from lost
 
 
-def _lose_networks(planned: Mapping[str, list[Value]]) -> Fault:
+def _lose_networks(planned: Mapping[str, list[Value]]) -> Loss:
     """Return the notice that the services do not get the networks which were planned for them."""
     places = [place for joined in planned.values() for place in joined]
     place = next((one for one in places if ".networks" in one.path), places[0])

@@ -10,36 +10,22 @@ import enum
 from typing import Final
 
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.short_forms import OPEN_SCRATCH
+from swarmlet.model.warning_classes import Chosen, Harmless, Row, Tolerated
 
 _NOT: Final = "is ignored: "
 _ENDLESS: Final = "a service is restarted no matter how often it fails"
 
 
-class Effect(enum.Enum):
-    """What a difference means for an app."""
-
-    HARMLESS = enum.auto()  # deploy warns
-    CHANGES = enum.auto()  # other data, access or results: deploy refuses, unless --without names the key
-    KNOWN_EXCEPTION = enum.auto()  # as CHANGES, but deploy still only warns
+_HARMLESS, _CHANGES, _EXCEPTION = Harmless.DETAIL, Chosen.WITHOUT, Tolerated.CAPABILITIES
 
 
-_HARMLESS, _CHANGES, _EXCEPTION = Effect
-
-
-class Loss(Fault):
-    """A notice from the table; ``--without`` accepts it by ``key``, or else by the key that has it."""
-
-    row: Difference
-    key: str
-
-    def refuse(self, key: str) -> Loss:
-        """Return the notice as a fault that ``--without`` with a key turns back into a warning."""
-        is_ignored = self.text.startswith(_NOT)
-        text = f"cannot be applied: {self.text.removeprefix(_NOT)}" if is_ignored else f"this {self.text}"
-        fault = Loss(self.line, self.path, text)
-        fault.row, fault.key = self.row, key
-        return fault
+def refuse_loss(loss: Loss, key: str) -> Loss:
+    """Return a notice as a fault that ``--without`` with a key turns back into a warning."""
+    is_ignored = loss.text.startswith(_NOT)
+    text = f"cannot be applied: {loss.text.removeprefix(_NOT)}" if is_ignored else f"this {loss.text}"
+    return classify(loss.row, Fault(loss.line, loss.path, text), key)
 
 
 @enum.unique
@@ -47,21 +33,19 @@ class Difference(enum.Enum):
     """One row. Two spaces set off what a user types.
 
     Attributes:
-        effect: What it means for an app.
+        effect: Its row in the table of warnings.
         keys: The keys that it is about, besides those whose row in ``service_keys.py`` names it. Without any
             key it holds for every service, and only the manual mentions it.
         case: The values of those keys that it is about; empty for all.
         text: What happens here, and the way out; ``{}`` stands for a part of the value.
     """
 
-    def __init__(self, effect: Effect, keys: str, case: str, text: str) -> None:
+    def __init__(self, effect: Row, keys: str, case: str, text: str) -> None:
         self.effect, self.keys, self.case, self.text = effect, tuple(keys.split()), case, text
 
     def at(self, value: Value, part: str = "", *, key: str = "") -> Loss:
         """Return the notice about a value; ``key`` accepts it, by default the service's key that has it."""
-        loss = Loss(*value.fault(self.text.replace("{}", part)))
-        loss.row, loss.key = self, key
-        return loss
+        return classify(self.effect, value.fault(self.text.replace("{}", part)), key)
 
     # fmt: off
     # ---- every service
@@ -244,6 +228,9 @@ class Difference(enum.Enum):
     NESTED = _CHANGES, "volumes", "with a path inside another mount that is read-only or has data", (
         "is stored separately from {}, so the services do not see each other's files. To share them, mount "
         "the outer folder in both services"
+    )
+    NO_COPY = _CHANGES, "volumes", "with nocopy", (
+        _NOT + "a new volume always starts with the image's files from that folder, in spite of  nocopy"
     )
     PLAIN_FILE = _CHANGES, "volumes", "with a writable file, on several nodes or with start-first", (
         "does not keep changes that the app writes, because {}. Add  :ro  if the app only reads the file; "

@@ -10,8 +10,10 @@ from swarmlet.config.text_decoding import MOST_BYTES, UnclearError, text_of
 from swarmlet.manifests.budget import VALUES_OF_ENTRY, Budget, TooLargeError
 from swarmlet.manifests.document import Fault, Line
 from swarmlet.manifests.files import Folder
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.variables import raw_variables, variables_in
 from swarmlet.model.names import few
+from swarmlet.model.warning_classes import Harmless
 
 #: Most variables that one notice names.
 _NAMED: Final = 6
@@ -22,7 +24,7 @@ class DotEnv(NamedTuple):
 
     variables: dict[str, str]
     paths: list[str]
-    notices: list[Fault]
+    notices: list[Loss]
     faults: list[Fault]
     is_missing: bool = False
 
@@ -56,7 +58,7 @@ def read_variables(  # noqa: PLR0913 - a file, and what ``variables_in`` takes
     path: str,
     known: Mapping[str, str],
     budget: Budget,
-    notices: list[Fault],
+    notices: list[Loss],
     *,
     is_raw: bool = False,
 ) -> dict[str, str]:
@@ -87,5 +89,5 @@ def read_variables(  # noqa: PLR0913 - a file, and what ``variables_in`` takes
             f"uses an empty value for {names}, which is not set. To keep a literal $, put the value in "
             "single quotes"
         )
-        notices.append(Fault(1, PurePath(path).name, notice))
+        notices.append(classify(Harmless.AS_ORIGINAL, Fault(1, PurePath(path).name, notice)))
     return variables

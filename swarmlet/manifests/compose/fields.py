@@ -13,6 +13,7 @@ from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.interpolation import Missing, fill
 from swarmlet.manifests.compose.service_keys import unkept
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.losses import Loss
 from swarmlet.manifests.short_forms import DOCKER_BYTES
 from swarmlet.manifests.values import items_of, parts_of, text_of
 
@@ -39,7 +40,7 @@ class ProjectContext(NamedTuple):
 
     variables: Mapping[str, str]
     load: Callable[[str, bool], Mapping[str, str]]
-    lost: list[Fault]
+    lost: list[Loss]
     faults: list[Fault]
     configs: Mapping[str, Value]
     secrets: Mapping[str, Value]

@@ -7,7 +7,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 from swarmlet.manifests.compose.differences import Difference
-from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.document import Value
+from swarmlet.manifests.losses import Loss
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.spec import NETWORK_CAPABILITIES, capability_name
 
@@ -16,7 +17,7 @@ _PING: Final = r"(\A|CMD |CMD-SHELL |-c |[;&|\n] ?|\b(?:do|until|while) |bin/)['
 _MONITORS: Final = r"(\A|/)(librenms|smokeping|upsnap|uptime-kuma|zabbix-(proxy|server)-\w+)([:@]|\Z)"
 
 
-def hints(keys: Mapping[str, Value], ports: Iterable[Value]) -> Iterator[Fault]:
+def hints(keys: Mapping[str, Value], ports: Iterable[Value]) -> Iterator[Loss]:
     """Yield the warnings for the keys of a service and the ports that it publishes."""
     yield from (Difference.MAIL.at(port) for port in ports if text_of(port).endswith((":25", ":25/tcp")))
     if any(

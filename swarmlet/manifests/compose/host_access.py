@@ -11,7 +11,8 @@ from swarmlet.manifests.compose.devices import device_of, is_read_only
 from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.storage.host_paths import is_of_host, is_socket
 from swarmlet.manifests.compose.storage.mounts import Mount, mount_of
-from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.document import Value
+from swarmlet.manifests.losses import Loss
 from swarmlet.manifests.values import items_of, text_of
 from swarmlet.model.spec import (
     ENGINE_SOCKET,
@@ -50,7 +51,7 @@ class Asked(NamedTuple):
 
     rest: dict[str, Value]
     host: dict[str, Value]
-    lost: list[Fault]
+    lost: list[Loss]
     read_only: list[str]
 
     @property
@@ -75,7 +76,7 @@ def asked_of_host(keys: Mapping[str, Value], *, always: bool = False) -> Asked |
 
     With ``always`` it is privileged in any case, and gets the devices that it names by their paths.
     """
-    rest, lost = dict(keys), list[Fault]()
+    rest, lost = dict(keys), list[Loss]()
     mounts = [mount_of(entry) for entry in items_of(keys.get("volumes"))]
     of_host = [mount for mount in mounts if mount.is_path and is_of_host(mount.source)]
     shared = [

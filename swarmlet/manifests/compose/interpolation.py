@@ -8,8 +8,10 @@ from typing import Final
 
 from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.variables import NotSetError, filled
 from swarmlet.model.names import few
+from swarmlet.model.warning_classes import Harmless
 
 _FILE: Final = ".env"
 #: Most missing variables that one message names.
@@ -24,7 +26,7 @@ _BROKEN: Final = (
 class Missing:
     """Reports missing variables: those that have to be set at their places, all others at once."""
 
-    def __init__(self, lost: list[Fault], faults: list[Fault], advice: str = "") -> None:
+    def __init__(self, lost: list[Loss], faults: list[Fault], advice: str = "") -> None:
         """Report to two lists.
 
         Args:
@@ -65,11 +67,14 @@ class Missing:
                 "and other fields use empty values for variables that are not set: {}",
             )
             notice = alone if len(self._unset) == 1 else several
-            self._lost.append(first.fault(notice.format(names)))
+            self._lost.append(classify(Harmless.AS_ORIGINAL, first.fault(notice.format(names))))
             return
         sets = f", so these variables are not set: {names}" if names else ""
         fault = first.fault(f"there is no {_FILE} next to the Compose file{sets};  {self._advice}")
-        (self._faults if self._is_needed else self._lost).append(fault)
+        if self._is_needed:
+            self._faults.append(fault)
+        else:
+            self._lost.append(classify(Harmless.AS_ORIGINAL, fault))
 
 
 def fill(value: Value, variables: Mapping[str, str], missing: Missing, budget: Budget) -> Value:

@@ -16,6 +16,7 @@ from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.keys import is_external
 from swarmlet.manifests.compose.networks import Joined, is_internal
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.losses import Loss
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.subnets import is_private_subnet
 
@@ -25,7 +26,7 @@ _PREFIXES: Final = range(16, 31)
 _KEY: Final = "networks"
 
 
-def plan_networks(members: Members, lost: list[Fault]) -> dict[str, list[Value]]:
+def plan_networks(members: Members, lost: list[Loss]) -> dict[str, list[Value]]:
     """Return the field ``together.networks`` of each service; nothing if one plain network will do."""
     members = {name: joined for name, joined in members.items() if joined}
     ranges = {key: _read_ranges(one, lost) for joined in members.values() for key, one in joined.items()}
@@ -99,7 +100,7 @@ def _separates(members: Members) -> bool:
     )
 
 
-def _choose_outward(members: Members, lost: list[Fault]) -> set[str]:
+def _choose_outward(members: Members, lost: list[Loss]) -> set[str]:
     """Return the services in the network to other applications, in which all of them reach each other."""
     outward = set[str]()
     external = [
@@ -122,7 +123,7 @@ def _choose_outward(members: Members, lost: list[Fault]) -> set[str]:
     return outward
 
 
-def _read_ranges(network: Joined, lost: list[Fault]) -> dict[str, Value]:
+def _read_ranges(network: Joined, lost: list[Loss]) -> dict[str, Value]:
     """Return the entry of ``ipam.config`` with the subnet of a network, by its keys; empty without one."""
     ipam = {} if is_external(network.definition) else parts_of(parts_of(network.definition).get("ipam"))
     if text_of(ipam.get("driver")) not in {"", "default"}:
@@ -138,7 +139,7 @@ def _read_ranges(network: Joined, lost: list[Fault]) -> dict[str, Value]:
     return found
 
 
-def _read_address(network: Joined, ranges: Mapping[str, Value], lost: list[Fault]) -> str:
+def _read_address(network: Joined, ranges: Mapping[str, Value], lost: list[Loss]) -> str:
     """Return the fixed address of a service in a network; empty without one."""
     address = parts_of(network.entry).get("ipv4_address")
     if address is None or not text_of(address):

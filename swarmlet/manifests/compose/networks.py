@@ -7,7 +7,8 @@ from typing import Final, NamedTuple
 
 from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.keys import is_external
-from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.document import Value
+from swarmlet.manifests.losses import Loss
 from swarmlet.manifests.values import items_of, parts_of, text_of
 
 _BINDING: Final = "com.docker.network.bridge.host_binding_ipv4"
@@ -87,7 +88,7 @@ def list_joined(
     }
 
 
-def unkept(service: Mapping[str, Value], networks: Sequence[Value | None]) -> Iterator[Fault]:
+def unkept(service: Mapping[str, Value], networks: Sequence[Value | None]) -> Iterator[Loss]:
     """Yield a notice for each thing that a service has in its networks under Docker, and lacks here."""
     for entry in parts_of(service.get("networks")).values():
         for value in filter(None, map(parts_of(entry).get, (*Difference.ADDRESS.keys, "mac_address"))):

@@ -9,11 +9,13 @@ from msgspec.structs import asdict, replace
 
 from swarmlet.manifests.deploy_file.domains import TRUTH
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.short_forms import published
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.address import ANY_IPV4
 from swarmlet.model.admission import ANYONE
 from swarmlet.model.spec import Port
+from swarmlet.model.warning_classes import Harmless
 
 #: The holders of published ports, by number and by whether they are for UDP.
 Taken = Mapping[tuple[int, bool], str]
@@ -23,7 +25,7 @@ def with_free_ports(
     workloads: Mapping[str, Value],
     wanted: Mapping[str, list[Value]],
     taken: Callable[[], Taken],
-    lost: list[Fault],
+    lost: list[Loss],
 ) -> dict[str, Value]:
     """Return workloads that publish each wanted port under its own number, unless somebody has that.
 
@@ -61,7 +63,7 @@ def with_free_ports(
         entry, port, holder = refused[0]
         verb = f"and {len(refused) - 1} more are" if refused[1:] else "is"
         why = f"{holder} already uses port {port}. To publish on another port, write  PORT:{port}"
-        lost.append(entry.fault(f"{verb} not published: {why}"))
+        lost.append(classify(Harmless.FAILS_OPENLY, entry.fault(f"{verb} not published: {why}")))
     return settled
 
 

@@ -19,11 +19,13 @@ from swarmlet.manifests.compose.to_deploy_file import PROJECT_NAME
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.facts import ComposeFacts
 from swarmlet.manifests.files import Files
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.options import LoadOptions
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.devices import asked, entries_for, find_lent, name_of
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.requests import MOST_SECRET
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload import privileges_of
 
 #: The files that Compose looks for, in its order, and those that it lays over them.
@@ -193,7 +195,7 @@ class Project:
         return self._converted(lacking) if lacking else converted
 
     def _converted(self, privileged_too: Collection[str] = ()) -> to_deploy_file.Converted:
-        lost, faults = list[Fault](), [*self._faults]
+        lost, faults = list[Loss](), [*self._faults]
         missing = Missing(lost, faults, self._advice)
         name = PurePath(self._folder.absolute(".")).name
         converted = to_deploy_file.convert(
@@ -236,7 +238,7 @@ class Project:
                 f". To share the hardware, add {entries} to SWARM_DEVICES on {self._node}, and restart the "
                 "agent on that node"
             )
-            lost.append(self.unlent[0]._replace(text=notice))
+            lost.append(classify(Harmless.FAILS_OPENLY, self.unlent[0]._replace(text=notice)))
         return converted._replace(lost=self._lost + lost + converted.lost, faults=faults + converted.faults)
 
     def _is_privileged(self, app: str) -> bool:

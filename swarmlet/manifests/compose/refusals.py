@@ -7,13 +7,15 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from typing import Final
 
-from swarmlet.manifests.compose.differences import Effect, Loss
+from swarmlet.manifests.compose.differences import refuse_loss
 from swarmlet.manifests.compose.service_keys import KEYS
 from swarmlet.manifests.compose.storage.host_paths import is_socket
 from swarmlet.manifests.compose.storage.mounts import mount_of
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.names import to_node_name
+from swarmlet.model.warning_classes import Chosen, Harmless
 
 _OPTIONAL: Final = frozenset(name for name, key in KEYS.items() if key.optional)
 #: The words for ``without`` that a file may need although none of its services has such a key.
@@ -77,16 +79,12 @@ def find_key(loss: Loss) -> str:
     return loss.key or next((name for name in of_service if name in KEYS), (of_service or names[-1:])[0])
 
 
-def refuse_losses(lost: Iterable[Fault], without: Collection[str]) -> tuple[list[Fault], list[Fault]]:
+def refuse_losses(lost: Iterable[Loss], without: Collection[str]) -> tuple[list[Loss], list[Fault]]:
     """Split notices into warnings, and faults: those change data, access or results, and nobody said yes."""
-    warnings, faults = list[Fault](), list[Fault]()
+    warnings, faults = list[Loss](), list[Fault]()
     for notice in lost:
-        if (
-            isinstance(notice, Loss)
-            and notice.row.effect is Effect.CHANGES
-            and find_key(notice) not in without
-        ):
-            faults.append(notice.refuse(find_key(notice)))
+        if notice.row is Chosen.WITHOUT and find_key(notice) not in without:
+            faults.append(refuse_loss(notice, find_key(notice)))
         else:
             warnings.append(notice)
     return warnings, faults
@@ -121,7 +119,7 @@ def refused_keys(root: Value, faults: Iterable[Fault], spare: Mapping[Fault, boo
 
 def leave_out(
     root: Value, faults: Iterable[Fault], keys: Collection[str], spare: Iterable[Fault]
-) -> tuple[Value, list[Fault]]:
+) -> tuple[Value, list[Loss]]:
     """Return a Compose file without the values that are refused, and a notice for each.
 
     Args:
@@ -130,7 +128,7 @@ def leave_out(
         keys: The keys of services that may be left out; their other values stay.
         spare: The faults of entries of ``volumes`` that hold no data; all other entries stay.
     """
-    places, notices = _places(faults), list[Fault]()
+    places, notices = _places(faults), list[Loss]()
     of_volumes = places & _places(spare)
     top = parts_of(root)
     services = {}
@@ -148,10 +146,10 @@ def leave_out(
     return root._replace(content={**top, "services": top["services"]._replace(content=services)}), notices
 
 
-def _without(value: Value, places: AbstractSet[_Place], notices: list[Fault]) -> Value | None:
+def _without(value: Value, places: AbstractSet[_Place], notices: list[Loss]) -> Value | None:
     """Return a value without those at ``places``; ``None`` when it is one of them."""
     if (value.line, value.path) in places:
-        notices.append(value.fault("is ignored because of --without"))
+        notices.append(classify(Harmless.AS_WRITTEN, value.fault("is ignored because of --without")))
         return None
     if isinstance(value.content, dict):
         parts = {name: _without(entry, places, notices) for name, entry in value.content.items()}

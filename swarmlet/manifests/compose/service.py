@@ -29,6 +29,7 @@ from swarmlet.manifests.compose.ports import at_address, distinct, in_short
 from swarmlet.manifests.compose.secrets import is_private_mode, read_mode, secrets_of
 from swarmlet.manifests.compose.service_keys import KEYS, Key
 from swarmlet.manifests.document import Value, spend_on
+from swarmlet.manifests.losses import classify
 from swarmlet.manifests.short_forms import scratch_megabytes, scratch_of
 from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of
 from swarmlet.model.compose_scalars import respelled
@@ -44,6 +45,7 @@ from swarmlet.model.spec import (
     dropped_capabilities,
     is_root,
 )
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload import MOST_PORTS
 
 _NO_DEVICE: Final = (
@@ -163,7 +165,9 @@ class Service(Placement):
         elif field:
             self._fields[field] = value
         elif key.silent:
-            self._lost += map(value.fault, misspelt_extension(key.name))
+            self._lost += (
+                classify(Harmless.ADVICE, value.fault(one)) for one in misspelt_extension(key.name)
+            )
         else:
             self._lose(value)
 
@@ -235,7 +239,7 @@ class Service(Placement):
         if why:
             self.free_ports.clear()
             if ports := self._fields.pop("ports", None):
-                self._lost.append(ports.fault(f"is ignored: {why}"))
+                self._lost.append(classify(Harmless.AS_ORIGINAL, ports.fault(f"is ignored: {why}")))
         elif address := compose_networks.binding_address(networks):
             self.free_ports[:] = at_address(self.free_ports, address)
             if ports := self._fields.get("ports"):

@@ -9,7 +9,8 @@ from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from swarmlet.manifests.compose.differences import Difference
-from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.document import Value
+from swarmlet.manifests.losses import Loss
 
 
 class Form(Enum):
@@ -186,7 +187,7 @@ def keys_of(row: Difference) -> tuple[str, ...]:
 _BY_KEY: Final = {key: row for row in Difference if not row.case for key in keys_of(row)}
 
 
-def unkept(value: Value) -> Fault | None:
+def unkept(value: Value) -> Loss | None:
     """Return the warning about a key that is ignored, unless nobody would have to act on it."""
     names = value.path.split(".")
     row = _BY_KEY.get(".".join(names[-2:])) or _BY_KEY.get(names[-1])

@@ -30,10 +30,12 @@ from swarmlet.manifests.compose.storage.top_volumes import Consent
 from swarmlet.manifests.compose.storage.volumes import placed
 from swarmlet.manifests.deploy_file.workloads import count_workloads, too_many
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.names import to_node_name
 from swarmlet.model.network_spec import Domain
 from swarmlet.model.volumes import FolderCopy
+from swarmlet.model.warning_classes import Harmless
 
 #: The variable that names the project; it overrides the file's ``name``.
 PROJECT_NAME: Final = "COMPOSE_PROJECT_NAME"
@@ -50,7 +52,7 @@ class Converted(NamedTuple):
     """
 
     root: Value
-    lost: list[Fault]
+    lost: list[Loss]
     faults: list[Fault]
     secrets: Mapping[str, Value] = MappingProxyType({})
     builds: Mapping[str, Build] = MappingProxyType({})
@@ -106,7 +108,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     """
     top = parts_of(root)
     services = parts_of(top["services"])
-    lost, faults = list[Fault](), list[Fault]()
+    lost, faults = list[Loss](), list[Fault]()
     is_own = missing is None
     missing = missing or Missing(lost, faults)
     budget = Budget()
@@ -115,7 +117,10 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         app = app._replace(content=to_node_name(chosen) or chosen)
     variables = {**variables, PROJECT_NAME: chosen or text_of(app)}
     unwanted = services_among(services, without)
-    lost += (services[name].fault("is not deployed because of --without") for name in unwanted)
+    lost += (
+        classify(Harmless.AS_WRITTEN, services[name].fault("is not deployed because of --without"))
+        for name in unwanted
+    )
     services = {name: service for name, service in services.items() if name not in unwanted}
     running, left_out = _running(services, variables, budget)
     _count(top["services"], running, budget)
@@ -230,7 +235,11 @@ def _workload(
     if build := fields.pop("build", None):
         image = "" if fields["image"].path == build.path else text_of(fields["image"])
         lost = [] if image else context.lost
-        recipe = build_of(build, context.variables, lambda entry: lost.append(entry.fault("is ignored")))
+        recipe = build_of(
+            build,
+            context.variables,
+            lambda entry: lost.append(classify(Harmless.FAILS_OPENLY, entry.fault("is ignored"))),
+        )
         builds[to_node_name(name) or name] = recipe._replace(image=image)
     elif not text_of(fields.get("image")):
         written = text_of(parts_of(service).get("image"))
@@ -254,21 +263,21 @@ def _same_names(workloads: Mapping[str, Value]) -> Iterator[Fault]:
         paths[node_name] = workload.path
 
 
-def grouped(notices: Iterable[Fault]) -> Iterator[Fault]:
+def grouped(notices: Iterable[Loss]) -> Iterator[Loss]:
     """Yield notices in the order of their lines, those that say the same of several values as one."""
-    groups: defaultdict[tuple[str, str], list[Fault]] = defaultdict(list)
+    groups: defaultdict[tuple[str, str], list[Loss]] = defaultdict(list)
     for notice in sorted(set(notices)):
         groups[_key(notice).split(".", 2)[-1], notice.text].append(notice)
-    for (key, text), group in groups.items():
+    for (key, _), group in groups.items():
         first, services = group[0], {notice.path.split(".")[1] for notice in group if "." in notice.path}
         entries = f"{len(group)} entries" if "[" in first.path else ""
         if len(group) == 1:
             yield first
         elif len(services) == 1:
-            yield Fault(first.line, f"{_key(first)} ({entries})", text)
+            yield first.move(f"{_key(first)} ({entries})")
         else:
             place = f"{key} ({entries} of {len(services)} services)"
-            yield Fault(first.line, place if entries else f"{key} of {len(services)} services", text)
+            yield first.move(place if entries else f"{key} of {len(services)} services")
 
 
 def _count(section: Value, running: Mapping[str, Value], budget: Budget) -> None:
@@ -285,17 +294,19 @@ def _key(notice: Fault) -> str:
 
 def _running(
     services: Mapping[str, Value], variables: Mapping[str, str], budget: Budget
-) -> tuple[dict[str, Value], list[Fault]]:
+) -> tuple[dict[str, Value], list[Loss]]:
     """Return the services that are to run, and notices about the others."""
     active = set(variables.get("COMPOSE_PROFILES", "").split(","))
-    running, notices = dict[str, Value](), list[Fault]()
+    running, notices = dict[str, Value](), list[Loss]()
     inactive: list[tuple[Value, str]] = []
     for name, value in services.items():
         profiles = {str(profile.content) for profile in items_of(parts_of(value).get("profiles"))}
         if profiles and not profiles & active and "*" not in active:
             inactive.append((value, min(profiles)))
         elif _has_no_replicas(value, variables, budget):
-            notices.append(value.fault("is not deployed, because it has 0 replicas"))
+            notices.append(
+                classify(Harmless.AS_ORIGINAL, value.fault("is not deployed, because it has 0 replicas"))
+            )
         else:
             running[name] = value
     return running, [*notices, *_left_out(inactive)]
@@ -307,7 +318,7 @@ def _has_no_replicas(service: Value, variables: Mapping[str, str], budget: Budge
     return count is not None and text_of(fill(count, variables, Missing([], []), budget)) == "0"
 
 
-def _left_out(services: Sequence[tuple[Value, str]]) -> Iterator[Fault]:
+def _left_out(services: Sequence[tuple[Value, str]]) -> Iterator[Loss]:
     """Yield one notice for all services whose profiles are not active; each has the name of one profile."""
     if services:
         names = sorted({profile for _, profile in services})
@@ -317,8 +328,11 @@ def _left_out(services: Sequence[tuple[Value, str]]) -> Iterator[Fault]:
             else "is not deployed: it is"
         )
         profiles = f"profile{'s' if names[1:] else ''} {', '.join(names)}"
-        yield services[0][0].fault(
-            f"{verb} in the inactive {profiles} (to activate, set COMPOSE_PROFILES={','.join(names)})"
+        yield classify(
+            Harmless.AS_ORIGINAL,
+            services[0][0].fault(
+                f"{verb} in the inactive {profiles} (to activate, set COMPOSE_PROFILES={','.join(names)})"
+            ),
         )
 
 

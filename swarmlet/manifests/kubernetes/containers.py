@@ -15,6 +15,7 @@ from swarmlet.manifests.kubernetes.probes import set_health
 from swarmlet.manifests.kubernetes.variables import set_program
 from swarmlet.model.names import few
 from swarmlet.model.spec import NETWORK_CAPABILITIES, ROOT_CAPABILITIES, capability_name, dropped_capabilities
+from swarmlet.model.warning_classes import Harmless, Tolerated
 
 #: Capabilities that engines give by default, and that manifests add back after they have dropped all.
 _SELDOM_USED: Final = frozenset({"AUDIT_WRITE", "FSETID", "MKNOD", "SETPCAP"})
@@ -60,9 +61,11 @@ def _set_resources(draft: Draft) -> None:
                 name,
             )
         else:
-            limit.warn("is ignored: only cpu, memory and GPUs can be limited")
+            limit.warn(Harmless.DETAIL, "is ignored: only cpu, memory and GPUs can be limited")
     if resources.at("requests").quiet().entries().keys() - resources.at("limits").entries().keys():
-        resources.at("requests").warn("is ignored: Swarmlet uses only resource limits, not requests")
+        resources.at("requests").warn(
+            Harmless.DETAIL, "is ignored: Swarmlet uses only resource limits, not requests"
+        )
 
 
 def _set_security(draft: Draft) -> None:
@@ -78,7 +81,9 @@ def _set_security(draft: Draft) -> None:
     if user.is_given:
         draft.put("user", f"{user.whole()}:{group.whole()}" if group.is_given else str(user.whole()), user)
     elif group.is_given:
-        group.warn("is ignored without runAsUser: the image decides the user and its group")
+        group.warn(
+            Tolerated.POD_IDENTITY, "is ignored without runAsUser: the image decides the user and its group"
+        )
     if own.at("readOnlyRootFilesystem").flag():
         draft.put("container.read_only", value=True, origin=own)
     for capability in own.at("capabilities", "add").items():
@@ -92,7 +97,9 @@ def _add_capability(draft: Draft, capability: Part) -> None:
     elif name == "IPC_LOCK":
         draft.enter("container.ulimits", "memlock", -1, capability)
     elif name in _SELDOM_USED:
-        capability.warn(f"is ignored: the capability {name} is not available to containers")
+        capability.warn(
+            Tolerated.CAPABILITIES, f"is ignored: the capability {name} is not available to containers"
+        )
     elif name not in ROOT_CAPABILITIES:
         capability.refuse(
             f"the capability {name[:40]} is not available to containers: remove it", "capabilities"
@@ -110,8 +117,9 @@ def set_dropped_capabilities(draft: Draft, steps: Sequence[Part]) -> None:
     for field, wish in zip(fields, wishes, strict=True):
         if kept := sorted(wish - common):
             field.at("drop").warn(
+                Tolerated.CAPABILITIES,
                 f"root keeps {few(kept, 3)}: the first container and the init containers have the same"
-                " capabilities, so drop them in all, or set runAsUser"
+                " capabilities, so drop them in all, or set runAsUser",
             )
     if common:
         draft.put("container.cap_drop", sorted(common), fields[0].at("drop"))

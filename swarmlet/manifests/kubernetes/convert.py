@@ -30,6 +30,7 @@ from swarmlet.manifests.kubernetes.services import Service, read_clients
 from swarmlet.model.names import is_node_name
 from swarmlet.model.requests import MOST_SECRET, DeployRequest
 from swarmlet.model.text import HIDDEN
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload_requests import SubmitRequest
 
 __all__ = ["Converted", "Options", "convert", "convert_all", "deployment", "too_large"]
@@ -142,9 +143,9 @@ def _convert_object(key: Key, manifest: Manifest, namespace: Namespace) -> Conve
     if row.effect is Effect.REFUSED:
         top.at("kind").refuse(row.text, key.kind, is_typo=row.is_typo)
     elif key.kind == "Ingress" and key.kind in namespace.options.without:
-        top.at("kind").warn("is ignored because of --without")
+        top.at("kind").warn(Harmless.AS_WRITTEN, "is ignored because of --without")
     elif row.effect is Effect.WARNED:
-        top.at("kind").warn(f"is ignored: {row.text}")
+        top.at("kind").warn(Harmless.FAILS_OPENLY, f"is ignored: {row.text}")
         if key.kind == NETWORK_POLICY:
             check_policy(top, namespace.pods)
     else:

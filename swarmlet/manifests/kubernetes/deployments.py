@@ -19,12 +19,14 @@ from swarmlet.manifests.kubernetes.files import Objects
 from swarmlet.manifests.kubernetes.names import Key, key_of, pod_of, secret_name, workload_name
 from swarmlet.manifests.kubernetes.object_reader import Remark, Wait, part_of
 from swarmlet.manifests.kubernetes.objects import data_of
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.options import LoadOptions
 from swarmlet.model.names import is_node_name
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import WorkloadView
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload_requests import MOST_WORKLOADS
 
 _SPREAD: Final = (
@@ -72,7 +74,8 @@ class Manifests:
         )
         warnings = [(key, remark) for key, result in results.items() for remark in result.warnings]
         self.notices = _grouped(
-            objects.fault(*pair) for pair in (*warnings, *self._immutable(), *self._spread(facts))
+            classify(remark.row, objects.fault(key, remark))
+            for key, remark in (*warnings, *self._immutable(), *self._spread(facts))
         )
         self.notices += objects.notices[:MOST_FAULTS]
         self.secrets = {name: value for item in results.values() for name, value in item.secrets.items()}
@@ -118,7 +121,11 @@ class Manifests:
             if self._stored[key].get("immutable"):
                 yield (
                     key,
-                    Remark("immutable", "applies only to kubectl: deploying these files replaces the values"),
+                    Remark(
+                        "immutable",
+                        "applies only to kubectl: deploying these files replaces the values",
+                        row=Harmless.AS_WRITTEN,
+                    ),
                 )
 
     def _spread(self, facts: Facts) -> Iterator[tuple[Key, Remark]]:
@@ -130,7 +137,9 @@ class Manifests:
         running = {item.spec.app for item in self._running}
         new = [keys[0] for namespace, keys in pods.items() if keys[1:] and namespace not in running]
         if new and not (self._options.spread or self._options.together) and facts.nodes[1:]:
-            yield from ((key, Remark("", _SPREAD.format(namespace=key.namespace))) for key in new)
+            yield from (
+                (key, Remark("", _SPREAD.format(namespace=key.namespace), row=Harmless.DETAIL)) for key in new
+            )
 
     def _conflicts(self) -> Iterator[Fault]:
         """Yield faults for missing objects, ports that are published twice, and too many workloads."""
@@ -214,12 +223,12 @@ def _missing(wait: Wait) -> Remark:
     )
 
 
-def _grouped(notices: Iterable[Fault]) -> list[Fault]:
+def _grouped(notices: Iterable[Loss]) -> list[Loss]:
     """Return the first of the notices that say the same about a field, with the number of the others."""
-    groups: defaultdict[tuple[str, str], list[Fault]] = defaultdict(list)
+    groups: defaultdict[tuple[str, str], list[Loss]] = defaultdict(list)
     for notice in notices:
         groups[re.sub(r"\[\d+\]", "", notice.path.partition(" ")[2]), notice.text].append(notice)
     return [
-        first._replace(path=f"{first.path} (and {len(others)} more)") if others else first
+        first.move(f"{first.path} (and {len(others)} more)") if others else first
         for first, *others in groups.values()
     ]

@@ -10,6 +10,7 @@ from typing import Final
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
+from swarmlet.model.warning_classes import Harmless, Tolerated
 
 #: The classes of runtimes that isolate a container no more than an engine's default one.
 _PLAIN_RUNTIMES: Final = frozenset({"crun", "nvidia", "runc"})
@@ -34,7 +35,10 @@ def warn_of_differences(pod: Pod) -> None:
         for field in filter(
             None, map(owner.at, ("securityContext", "workingDir", "hostname", "hostAliases"))
         ):
-            field.warn("is ignored: this field applies only to containers, and this pod runs as a process")
+            field.warn(
+                Tolerated.POD_IDENTITY,
+                "is ignored: this field applies only to containers, and this pod runs as a process",
+            )
 
 
 def _of_order(pod: Pod) -> None:
@@ -47,33 +51,41 @@ def _of_order(pod: Pod) -> None:
         )
     if rolling.at("maxSurge").text() in {"0", "0%"} and pod.key.kind == "Deployment":
         rolling.at("maxSurge").warn(
+            Harmless.DETAIL,
             "is ignored: a new pod may start before the old pod stops; to prevent that, use the Recreate "
-            "strategy"
+            "strategy",
         )
     elif rolling.at("maxSurge").text("0") not in {"0", "0%", "1", "25%"}:
-        rolling.at("maxSurge").warn("is ignored: maxUnavailable alone sets the pace of an update")
+        rolling.at("maxSurge").warn(
+            Harmless.DETAIL, "is ignored: maxUnavailable alone sets the pace of an update"
+        )
     policy = spec.at("podManagementPolicy")
     if pod.key.kind == "StatefulSet" and pod.replicas > 1 and policy.text() != "Parallel":
         policy.warn(
+            Harmless.DETAIL,
             "all pods start at once, not in order: to keep the order, let an init container wait for the "
-            "previous pod"
+            "previous pod",
         )
 
 
 def _of_deadlines(pod: Pod) -> None:
     own, of_job = (spec.at("activeDeadlineSeconds") for spec in (pod.spec, pod.controller))
     if own and pod.mode in {"service", "daemon"}:
-        own.warn("is ignored: a pod that is always restarted has no deadline; use a Job for a time limit")
+        own.warn(
+            Harmless.DETAIL,
+            "is ignored: a pod that is always restarted has no deadline; use a Job for a time limit",
+        )
     elif of_job and pod.key.kind != "Pod":
         job = pod.controller
         retries = (job.at("backoffLimitPerIndex") or job.at("backoffLimit")).whole(6)
         if retries or pod.replicas > job.at("parallelism").whole(1):
             of_job.warn(
+                Harmless.DETAIL,
                 "applies to each attempt of each task, so the Job may take longer; it limits the whole Job "
-                "only with  backoffLimit: 0  and all tasks in parallel"
+                "only with  backoffLimit: 0  and all tasks in parallel",
             )
         if own:
-            own.warn("is ignored: the Job's own activeDeadlineSeconds overrides the pod's")
+            own.warn(Harmless.DETAIL, "is ignored: the Job's own activeDeadlineSeconds overrides the pod's")
 
 
 def _of_node(spec: Part) -> None:
@@ -82,7 +94,7 @@ def _of_node(spec: Part) -> None:
         "containers use the default runtime of the node's container engine",
     )
     if runtime.text() in _PLAIN_RUNTIMES:
-        runtime.warn(f"is ignored: {default}")
+        runtime.warn(Harmless.DETAIL, f"is ignored: {default}")
     elif runtime.text() not in {"", tables.PROCESS}:
         runtime.refuse(f"{default}, which may isolate them less", "runtimeClassName")
     if spec.at("hostUsers").text() == "false":
@@ -90,11 +102,15 @@ def _of_node(spec: Part) -> None:
             "user namespaces are used only if the node's container engine is configured for them", "hostUsers"
         )
     if preferred := spec.at("affinity", "nodeAffinity", "preferredDuringSchedulingIgnoredDuringExecution"):
-        preferred.warn("is ignored: any suitable node may be chosen; to restrict the nodes, use nodeSelector")
+        preferred.warn(
+            Harmless.DETAIL,
+            "is ignored: any suitable node may be chosen; to restrict the nodes, use nodeSelector",
+        )
     if any(item.at("tolerationSeconds") for item in spec.at("tolerations").quiet().items()):
         spec.at("tolerations").warn(
+            Harmless.DETAIL,
             "tolerationSeconds is ignored: pods move off an offline node as soon as the cluster marks the "
-            "node as down"
+            "node as down",
         )
 
 
@@ -103,13 +119,17 @@ def _of_probes(container: Part) -> None:
         container.at(name).check_known(tables.PROBE)
     if (delay := container.at("readinessProbe", "initialDelaySeconds")).whole():
         delay.warn(
+            Harmless.DETAIL,
             "the pod is ready as soon as the probe succeeds, even before this delay; minReadySeconds slows"
-            " updates"
+            " updates",
         )
     startup = container.at("startupProbe")
     others = [probe for probe in map(container.at, ("livenessProbe", "readinessProbe")) if probe]
     if startup and others and _action(startup) not in map(_action, others):
-        startup.warn("is not run: its timings only set how long the other probes may fail after a start")
+        startup.warn(
+            Harmless.DETAIL,
+            "is not run: its timings only set how long the other probes may fail after a start",
+        )
 
 
 def _action(probe: Part) -> list[object]:
@@ -120,4 +140,7 @@ def _of_group(pod: Pod, container: Part) -> None:
     of_pod, own = pod.spec.at("securityContext"), container.at("securityContext")
     wanted, group = of_pod.at("fsGroup"), own.at("runAsGroup") or of_pod.at("runAsGroup")
     if wanted and wanted.text() != group.text() and not pod.is_process:
-        wanted.warn("is ignored: volumes belong to the container's user, and runAsGroup sets its group")
+        wanted.warn(
+            Tolerated.POD_IDENTITY,
+            "is ignored: volumes belong to the container's user, and runAsGroup sets its group",
+        )

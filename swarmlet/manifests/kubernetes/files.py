@@ -12,7 +12,9 @@ from swarmlet.manifests.budget import Budget
 from swarmlet.manifests.document import Fault, FaultyError, Line, Value
 from swarmlet.manifests.kubernetes.names import DEFAULT, LAST_APPLIED, Key, Manifest, key_of
 from swarmlet.manifests.kubernetes.object_reader import Remark, part_of
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.model.warning_classes import Harmless, Tolerated
 
 #: The beginning of an action of Helm's templates, outside comments.
 _ACTION: Final = re.compile(
@@ -50,7 +52,7 @@ class Objects:
         """
         self.manifests: dict[Key, Manifest] = {}
         self.faults: list[Fault] = []
-        self.notices: list[Fault] = []
+        self.notices: list[Loss] = []
         #: Whether all files could be read; else objects seem to be missing that are not.
         self.is_whole = True
         self._values: dict[Key, Value] = {}
@@ -86,7 +88,8 @@ class Objects:
         if events := part_of(manifest).at("metadata", "annotations", "helm.sh/hook").text():
             is_needed = "install" in events or "upgrade" in events
             text = _HOOK_AT_ONCE if is_needed else _HOOK_LEFT_OUT
-            self.notices.append(Fault(value.line, f"{key.kind[:63]}/{key.name[:63]}", text))
+            notice = Fault(value.line, f"{key.kind[:63]}/{key.name[:63]}", text)
+            self.notices.append(classify(Tolerated.NO_ORDER if is_needed else Harmless.NO_EFFECT, notice))
             if not is_needed:
                 return
         if key in self._values and key.name:

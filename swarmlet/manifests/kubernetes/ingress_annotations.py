@@ -10,6 +10,7 @@ from swarmlet.manifests.domains import USUAL_ENTRY_POINTS
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.model.admission import is_network
 from swarmlet.model.network_spec import Upstream
+from swarmlet.model.warning_classes import Harmless
 
 #: The protocols that annotations and ``appProtocol`` name, in small letters.
 UPSTREAMS: Final[Mapping[str, Upstream]] = {
@@ -111,12 +112,13 @@ def settings_of(annotations: Part) -> Settings:
             entry.refuse(reason)
         elif is_of_controller and name == "canary" and entry.flag():
             entry.warn(
+                Harmless.FAILS_OPENLY,
                 "canary Ingresses are not supported, so this Ingress is ignored: let one Service select "
-                "both the old and the new pods"
+                "both the old and the new pods",
             )
             settings = settings._replace(is_canary=True)
         elif is_of_controller:
-            entry.warn("is ignored: the cluster's proxy does not support this setting")
+            entry.warn(Harmless.DETAIL, "is ignored: the cluster's proxy does not support this setting")
     return settings
 
 

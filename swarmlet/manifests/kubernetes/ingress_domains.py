@@ -16,6 +16,7 @@ from swarmlet.manifests.kubernetes.object_reader import Part, Topic
 from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.services import Service, protocol_of, target_of
 from swarmlet.model.network_spec import MOST_DOMAINS, Upstream
+from swarmlet.model.warning_classes import Harmless
 
 _TLS_KEYS: Final = {"certificate": "tls.crt", "key": "tls.key"}
 _TOO_MANY: Final = (
@@ -115,7 +116,9 @@ def check_ingress(key: Key, top: Part, namespace: Namespace) -> None:
         _check_route(route, namespace)
     for _, name in ingress.secrets:
         if namespace.find("Secret", name.text()) is not None and not _pair(namespace, name.text()):
-            name.warn("is ignored: the Secret must have values for tls.crt and tls.key")
+            name.warn(
+                Harmless.FAILS_OPENLY, "is ignored: the Secret must have values for tls.crt and tls.key"
+            )
     names = {route.service for route in ingress.routes}
     services = (service for service in namespace.services if service.key.name in names)
     pods = {pod.key: pod for service in services for pod in namespace.selected(service)}
@@ -130,13 +133,18 @@ def _check_route(route: Route, namespace: Namespace) -> None:
     address = route.host + route.place[1].rstrip("/")[:80]
     if (first.ingress, first.backend.path) != (route.ingress, route.backend.path):
         if first.is_default or not route.is_default:
-            route.backend.warn(f"is ignored: {first.ingress} also defines {address}; remove one of them")
+            route.backend.warn(
+                Harmless.ADVICE, f"is ignored: {first.ingress} also defines {address}; remove one of them"
+            )
         return
     for rival in (other for other in others[:1] if other.ingress != route.ingress and not other.is_default):
-        route.backend.warn(f"this backend now gets the requests for {address} instead of {rival.ingress}")
+        route.backend.warn(
+            Harmless.AS_WRITTEN,
+            f"this backend now gets the requests for {address} instead of {rival.ingress}",
+        )
     reason, topic = _why_nowhere(route, namespace)
     if reason:
-        route.backend.warn(f"{address} is not served: {reason}", topic)
+        route.backend.warn(Harmless.FAILS_OPENLY, f"{address} is not served: {reason}", topic)
 
 
 def _why_nowhere(route: Route, namespace: Namespace) -> tuple[str, Topic]:

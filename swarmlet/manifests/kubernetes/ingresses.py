@@ -13,6 +13,7 @@ from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.ingress_annotations import Settings, check_class, settings_of
 from swarmlet.manifests.kubernetes.names import Key, Manifest
 from swarmlet.manifests.kubernetes.object_reader import Part, part_of
+from swarmlet.model.warning_classes import Harmless
 
 INGRESS: Final = "Ingress"
 OLD_VERSIONS: Final = ("extensions/v1beta1", "networking.k8s.io/v1beta1")
@@ -98,7 +99,7 @@ def ingress_in(key: Key, top: Part) -> Ingress:
     if backend := _backend(spec.at("defaultBackend")):
         routes += (Route(key, (host, "/", False), backend, settings, is_default=True) for host in hosts)
         if not hosts:
-            spec.at("defaultBackend").warn(_NO_HOST)
+            spec.at("defaultBackend").warn(Harmless.FAILS_OPENLY, _NO_HOST)
     secrets = tuple(_secrets(entries, hosts))
     for host in filter(needs_certificate, hosts):
         if host not in dict(secrets):
@@ -130,7 +131,7 @@ def _hosts(hosts: Iterable[Part]) -> dict[str, Part]:
 def _targets(rule: Part) -> Iterator[tuple[Place, Part]]:
     """Yield each place of a rule with its ``backend.service``."""
     if not rule.at("host"):
-        rule.warn(_NO_HOST)
+        rule.warn(Harmless.FAILS_OPENLY, _NO_HOST)
     for entry in rule.at("http").check(tables.INGRESS_HTTP).at("paths").items():
         path, is_exact = _path(entry.check(tables.INGRESS_PATH))
         if backend := _backend(entry.at("backend").required()):

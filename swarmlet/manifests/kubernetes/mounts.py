@@ -16,6 +16,7 @@ from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.variables import downward
 from swarmlet.model.paths import is_in
 from swarmlet.model.spec import TMP_BYTES
+from swarmlet.model.warning_classes import Harmless, Tolerated
 
 #: The folder in which a container has the volumes that only its steps mount.
 FOR_STEPS: Final = "/.steps"
@@ -93,7 +94,9 @@ def _keys(mount: _Mount, kind: str, name: Part) -> Iterator[tuple[Part, str, Par
         if place := mount.place_of(item.at("path").required().text()):
             mode = item.at("mode") or mount.source.at("defaultMode")
             if not mode.quiet().whole(0o644) & 0o004:
-                mode.warn("is ignored: other users of the container may read the file too")
+                mode.warn(
+                    Tolerated.POD_IDENTITY, "is ignored: other users of the container may read the file too"
+                )
             yield item.at("key"), place, item
 
 
@@ -125,7 +128,7 @@ def _secret(mount: _Mount) -> None:
         if secret := draft.sources.secret(name, key, optional=optional):
             draft.enter("secret_files", f".{place}" if draft.pod.is_process else place, secret, mount.entry)
         elif secret is not None:
-            item.warn(f"the key {key.text()} is ignored, because its value is empty")
+            item.warn(Harmless.FAILS_OPENLY, f"the key {key.text()} is ignored, because its value is empty")
 
 
 def _downward(mount: _Mount) -> None:
@@ -142,7 +145,7 @@ def _projected(mount: _Mount) -> None:
                 inherited = {"defaultMode": mount.source.at("defaultMode").value, **entry.value}
                 _SOURCES[kind](mount._replace(source=entry._replace(value=inherited)))
             else:
-                entry.warn(f"is ignored: {tables.POD['serviceAccountName'].text}")
+                entry.warn(Harmless.FAILS_OPENLY, f"is ignored: {tables.POD['serviceAccountName'].text}")
 
 
 # ---- volumes
@@ -225,14 +228,15 @@ def _empty_dir(mount: _Mount) -> None:
     if mount.path == "/dev/shm" and not draft.pod.is_process:  # noqa: S108 - inside the container
         draft.put("container.shm_mb", mount.source.at("sizeLimit").megabytes() or 1024, mount.entry)
         if len(users) > 1:
-            mount.entry.warn("each container has its own /dev/shm")
+            mount.entry.warn(Harmless.DETAIL, "each container has its own /dev/shm")
     elif draft.pod.is_process:
-        mount.source.warn("is ignored: a process writes to its own directory")
+        mount.source.warn(Harmless.NO_EFFECT, "is ignored: a process writes to its own directory")
     elif len(users) > 1:
         _lasting_volume(mount, "since several containers share it")
     elif steps and users == {first}:
         mount.source.warn(
-            "is stored on disk, and is emptied at each restart, when the init containers run again"
+            Harmless.DETAIL,
+            "is stored on disk, and is emptied at each restart, when the init containers run again",
         )
         _scratch(mount)
     else:
@@ -261,7 +265,8 @@ def _own_empty_dir(mount: _Mount) -> None:
     set_scratch_limit(draft)
     if is_in_memory:
         mount.source.warn(
-            "is emptied at each restart of its container; without  medium  the emptyDir keeps its files"
+            Harmless.DETAIL,
+            "is emptied at each restart of its container; without  medium  the emptyDir keeps its files",
         )
     else:
         draft.add("container.scratch_on_disk", mount.path, mount.entry)
@@ -279,7 +284,8 @@ def _mounts_in(mount: _Mount) -> list[Part]:
 
 def _lasting_volume(mount: _Mount, why: str) -> None:
     mount.source.warn(
-        f"is stored as a persistent volume, which keeps its content and ties the pod to its node, {why}"
+        Harmless.KEEPS_MORE,
+        f"is stored as a persistent volume, which keeps its content and ties the pod to its node, {why}",
     )
     _volume(
         mount, mount.name, mount.source.at("sizeLimit").megabytes(), _sub_paths(mount.draft.pod, mount.name)
@@ -295,9 +301,11 @@ def _scratch(mount: _Mount) -> None:
     else:
         _refuse_nested(mount, _sub_paths(draft.pod, mount.name))
     if len(_mounts_in(mount)) > 1:
-        mount.entry.warn("each mount of this emptyDir gets separate files: mount it once, or use a claim")
+        mount.entry.refuse(
+            "each mount of this emptyDir would get separate files: mount it once, or use a claim"
+        )
     if mount.entry.at("readOnly").flag():
-        mount.entry.at("readOnly").warn("is ignored: an emptyDir is always writable")
+        mount.entry.at("readOnly").warn(Tolerated.POD_IDENTITY, "is ignored: an emptyDir is always writable")
     draft.add("scratch", mount.path, mount.entry)
     draft.mounted[mount.path] = mount.name, mount.sub_path
 
@@ -322,7 +330,7 @@ def set_scratch_limit(draft: Draft) -> None:
 def _host_path(mount: _Mount) -> None:
     path = posixpath.normpath(mount.source.at("path").required().text())
     if any(is_in(path, zone) for zone in _TIME_ZONE):
-        mount.source.warn("is ignored: set the variable TZ to choose the time zone")
+        mount.source.warn(Harmless.DETAIL, "is ignored: set the variable TZ to choose the time zone")
     elif path.startswith("/dev/") and mount.path.startswith("/dev/"):
         mount.draft.add("devices", path if path == mount.path else f"{path}:{mount.path}", mount.source)
     else:

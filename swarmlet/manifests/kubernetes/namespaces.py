@@ -27,6 +27,7 @@ from swarmlet.model.digest import sha256_hex
 from swarmlet.model.names import is_node_name
 from swarmlet.model.network_spec import CHOSEN_CLUSTER_IPS, MOST_EXTERNAL, MOST_SERVICE_PORTS
 from swarmlet.model.spec import HOSTNAME
+from swarmlet.model.warning_classes import Harmless
 
 #: The reason why a Service leads nowhere; kubectl hears it only with a hint, as it may send the pods next.
 NO_PODS: Final = "the Service does not select any workload yet"
@@ -222,8 +223,9 @@ class Namespace:
         service.spec.required().check(tables.SERVICE)
         if not is_node_name(service.key.name):
             service.spec.warn(
+                Harmless.FAILS_OPENLY,
                 f"the name {service.key.name[:70]} does not resolve: it must have at most 63 characters, of "
-                "a-z, digits and -"
+                "a-z, digits and -",
             )
         if service.type == "ExternalName":
             self._check_external(service)
@@ -231,27 +233,32 @@ class Namespace:
         address = service.spec.at("clusterIP")
         if address and not (service.is_headless or is_usable_ip(address.text())):
             address.warn(
+                Harmless.DETAIL,
                 f"is ignored: the address must be in {' or '.join(CHOSEN_CLUSTER_IPS)}, so the cluster "
-                "chooses another"
+                "chooses another",
             )
         pods, reason = self.selected(service), self.why_not_found(service)
         if reason:
             hint = near_miss(service, {pod.key: pod.labels for pod in self.pods})
             reason += f"; {hint}" if hint else ""
             topic = Topic.OTHER if hint else self.topic_of(service)
-            service.spec.at("selector").warn(f"the name {service.key.name} does not resolve: {reason}", topic)
+            service.spec.at("selector").warn(
+                Harmless.FAILS_OPENLY, f"the name {service.key.name} does not resolve: {reason}", topic
+            )
         if service.type != "ClusterIP":
             _check_published(service, pods)
         if service.ports[MOST_SERVICE_PORTS:]:
             service.spec.at("ports").warn(
-                f"only the first {MOST_SERVICE_PORTS} ports can be reached by the Service's name"
+                Harmless.FAILS_OPENLY,
+                f"only the first {MOST_SERVICE_PORTS} ports can be reached by the Service's name",
             )
         for port in service.ports:
             _check_port(service, port)
             if holder := self.holder_of(service, port):
                 port.at("port").warn(
+                    Harmless.FAILS_OPENLY,
                     f"is pending, because {holder} already uses this port on the coordinator: choose "
-                    "another port, or create the Service again once the port is free"
+                    "another port, or create the Service again once the port is free",
                 )
             if pods:
                 self._check_target(service, port, pods)
@@ -260,39 +267,46 @@ class Namespace:
         name, number = service.key.name, port.at("port").whole()
         target = next(filter(None, (target_of(port, pod) for pod in pods)), 0)
         if not target:
-            port.at("targetPort").warn(f"is ignored: {pods[0].key} has no port with this name")
+            port.at("targetPort").warn(
+                Harmless.FAILS_OPENLY, f"is ignored: {pods[0].key} has no port with this name"
+            )
         elif doubt := why_undeclared(service, port, pods):
-            port.at("targetPort").warn(doubt)
+            port.at("targetPort").warn(Harmless.ADVICE, doubt)
         if not target or service.type != "ClusterIP":
             return
         if protocol_of(port) and not any(map(self.is_together, pods)):
             port.warn(
+                Harmless.FAILS_OPENLY,
                 f"UDP cannot reach {name}: Service names work for UDP only between pods that run together "
-                "on one node"
+                "on one node",
             )
         elif target != number and service.has_udp and any(map(self.is_together, pods)):
             port.warn(
+                Harmless.FAILS_OPENLY,
                 f"pods reach this Service at {name}:{target}, not at {name}:{number}; the port is rewritten "
-                "in their variables and arguments, but not in files or images"
+                "in their variables and arguments, but not in files or images",
             )
 
     def _check_external(self, service: Service) -> None:
         host = service.spec.at("externalName")
         if service.key.name not in self.external_names:
             host.warn(
+                Harmless.FAILS_OPENLY,
                 "is ignored: the value must be a host name, and a namespace can have at most "
-                f"{MOST_EXTERNAL} external names"
+                f"{MOST_EXTERNAL} external names",
             )
 
 
 def _check_published(service: Service, pods: list[Pod]) -> None:
     if pods and service.replica is not None:
         service.spec.at("type").warn(
-            "no port is published: a Service that selects a single pod can be reached only by its name"
+            Harmless.FAILS_OPENLY,
+            "no port is published: a Service that selects a single pod can be reached only by its name",
         )
     elif pods[1:]:
         service.spec.at("selector").warn(
-            f"the Service selects several workloads, but its ports forward only to {pods[0].key}"
+            Harmless.DETAIL,
+            f"the Service selects several workloads, but its ports forward only to {pods[0].key}",
         )
 
 
@@ -300,7 +314,9 @@ def _check_port(service: Service, port: Part) -> None:
     protocol_of(port)
     service.published(port)
     if service.type == "LoadBalancer" and port.at("nodePort").quiet().whole():
-        port.at("nodePort").warn("is ignored: a LoadBalancer publishes only its  port,  not a nodePort")
+        port.at("nodePort").warn(
+            Harmless.FAILS_OPENLY, "is ignored: a LoadBalancer publishes only its  port,  not a nodePort"
+        )
     for number in (port.at("port").required(), port.at("nodePort"), port.at("targetPort")):
         if number.text().lstrip("-").isdecimal() and not 0 <= number.whole() <= 65535:
             number.refuse("the value must be a port from 1 to 65535")

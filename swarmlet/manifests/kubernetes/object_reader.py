@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from swarmlet.manifests.budget import MOST_FAULTS
 from swarmlet.manifests.document import join
+from swarmlet.model.warning_classes import Harmless, Notice, Unasked
 
 _QUANTITY: Final = re.compile(
     r"\+?([0-9]{1,20}\.?[0-9]{0,20}|\.[0-9]{1,20})(?:[eE]([+-]?[0-9]{1,2})|(\w{0,2}))\Z"
@@ -55,6 +56,12 @@ class Remark(NamedTuple):
     has_data: bool = False
     is_typo: bool = False
     topic: Topic = Topic.OTHER
+    row: Unasked = Harmless.STATE
+
+    @property
+    def notice(self) -> Notice:
+        """The path and the sentence, as a warning."""
+        return self.row.note(str(self))
 
     @property
     def offered(self) -> str:
@@ -229,9 +236,9 @@ class Part(NamedTuple):
         """Refuse a mount that would not see what other mounts of its claim write."""
         self.remarks.refusals.append(Remark(self.path, text, topic=Topic.UNSHARED_CLAIM))
 
-    def warn(self, text: str, topic: Topic = Topic.OTHER) -> None:
-        """Warn of a harmless difference; one that changes data, access or results is refused instead."""
-        self.remarks.warnings.append(Remark(self.path, text, topic=topic))
+    def warn(self, row: Unasked, text: str, topic: Topic = Topic.OTHER) -> None:
+        """Warn of a difference that needs no option; ``row`` is its class in the table of warnings."""
+        self.remarks.warnings.append(Remark(self.path, text, topic=topic, row=row))
 
     def wait(self, missing: str, secret: str = "") -> None:
         """Note that the value names another object, which is missing."""
@@ -251,7 +258,7 @@ class Part(NamedTuple):
             elif row.effect is Effect.REFUSED:
                 entry.refuse(row.text, name, has_data=_is_of_volumes(name))
             elif row.effect is Effect.WARNED and not row.holds_for(entry.value):
-                entry.warn(f"is ignored: {row.text}")
+                entry.warn(Harmless.DETAIL, f"is ignored: {row.text}")
         return self
 
     def check_known(self, table: Mapping[str, Row]) -> None:

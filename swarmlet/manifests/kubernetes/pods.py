@@ -21,6 +21,7 @@ from swarmlet.model.names import LABEL_KEY, few, is_node_name
 from swarmlet.model.network_spec import MOST_SERVICES
 from swarmlet.model.spec import MOST_SPREAD_LABELS
 from swarmlet.model.update_policy import Order
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload import WorkloadSpec
 
 #: The labels and fields of nodes that are facts of the node here.
@@ -107,7 +108,9 @@ def _set_schedule(draft: Draft, spec: Part) -> None:
             "concurrencyPolicy",
         )
     elif policy.text() == "Allow":
-        policy.warn("runs never overlap: a run is skipped if the previous run is still active")
+        policy.warn(
+            Harmless.DETAIL, "runs never overlap: a run is skipped if the previous run is still active"
+        )
 
 
 def _set_update(draft: Draft) -> None:
@@ -158,7 +161,9 @@ def _set_order(main: Draft, drafts: list[Draft]) -> None:
 
 def _warn_of_old_pod_first(strategy: Part, reason: str) -> None:
     strategy.warn(
-        f"an update stops each old pod before starting the new pod, because {reason}", Topic.OLD_POD_FIRST
+        Harmless.DETAIL,
+        f"an update stops each old pod before starting the new pod, because {reason}",
+        Topic.OLD_POD_FIRST,
     )
 
 
@@ -219,14 +224,15 @@ def _set_spread(draft: Draft) -> None:
         key, strictness = constraint.at("topologyKey"), constraint.at("whenUnsatisfiable")
         label = key.text().removeprefix("beta.")
         if not re.match(LABEL_KEY, label) or len(draft.fields.get("spread_by", ())) == MOST_SPREAD_LABELS:
-            constraint.warn(f"is ignored: {tables.SPREAD}")
+            constraint.warn(Harmless.DETAIL, f"is ignored: {tables.SPREAD}")
             continue
         if label != "kubernetes.io/hostname":
             draft.add("spread_by", _NODE_KEYS.get(label, key.text()), key)
         if strictness.text() != "ScheduleAnyway":
             constraint.warn(
+                Harmless.DETAIL,
                 "is treated as a preference: if the constraint cannot be met, a replica runs on any node "
-                "with free resources instead of waiting"
+                "with free resources instead of waiting",
             )
 
 
@@ -234,7 +240,7 @@ def _affinity(affinity: Part) -> Iterator[tuple[str, str, Part]]:
     """Yield the label, the operator and the value of each required condition; warn of the others."""
     for name in ("podAffinity", "podAntiAffinity"):
         if any(affinity.at(name).entries().values()):
-            affinity.at(name).warn(f"is ignored: {tables.SPREAD}")
+            affinity.at(name).warn(Harmless.DETAIL, f"is ignored: {tables.SPREAD}")
     required = affinity.at("nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
     terms = required.at("nodeSelectorTerms").items()
     if terms[1:]:
@@ -254,7 +260,9 @@ def _affinity(affinity: Part) -> Iterator[tuple[str, str, Part]]:
             "kubernetes.io/arch",
             "kubernetes.io/os",
         }:  # its image decides too
-            condition.warn("is ignored: a constraint can have only one value; use nodeSelector")
+            condition.warn(
+                Harmless.DETAIL, "is ignored: a constraint can have only one value; use nodeSelector"
+            )
         else:
             condition.refuse("a constraint can have only one value: use nodeSelector", "affinity")
 
@@ -290,7 +298,10 @@ def _set_dns(draft: Draft) -> None:
         draft.put("container.dns", config.at("nameservers").required().texts(), config)
         draft.put("container.dns_search", config.at("searches").texts(), config)
     elif config:
-        config.warn("is ignored without  dnsPolicy: None: containers use the DNS servers of their node")
+        config.warn(
+            Harmless.FAILS_OPENLY,
+            "is ignored without  dnsPolicy: None: containers use the DNS servers of their node",
+        )
 
 
 def _set_together(draft: Draft) -> None:
@@ -304,7 +315,7 @@ def _set_together(draft: Draft) -> None:
         advice = (
             "pods with several containers cannot be spread over nodes" if pod.containers[1:] else spreading
         )
-        _count_of(pod).warn(f"all replicas run on one node: {advice}")
+        _count_of(pod).warn(Harmless.DETAIL, f"all replicas run on one node: {advice}")
     for service in namespace.services:
         for name in service.names if service.selects(pod) and namespace.has_engine_name(service, pod) else ():
             draft.add("together.names", name, pod.template.at("metadata", "labels"))
@@ -324,8 +335,9 @@ def _set_services(draft: Draft) -> None:
         draft.add("pod.services", service.entry_for(pod), labels)
     if surplus := [service.key.name for service in services[MOST_SERVICES:]]:
         labels.warn(
+            Harmless.FAILS_OPENLY,
             f"a pod can have at most {MOST_SERVICES} Services, so this pod cannot be reached as "
-            f"{few(surplus, 3)}"
+            f"{few(surplus, 3)}",
         )
 
 
@@ -362,7 +374,10 @@ def _set_sidecars(main: Draft, sidecars: list[Draft]) -> None:
     for draft in sidecars:
         draft.container.at("name").required()
         if policy := draft.container.at("restartPolicy"):
-            policy.warn("a sidecar starts after the other init containers, and after the first container")
+            policy.warn(
+                Harmless.DETAIL,
+                "a sidecar starts after the other init containers, and after the first container",
+            )
         draft.put("together", {"sidecar_of": name, "after": {name: "started"}}, draft.container)
     _share_volumes([main, *sidecars])
     if sidecars:

@@ -6,6 +6,7 @@ from typing import Any
 
 from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.object_reader import Part
+from swarmlet.model.warning_classes import Harmless
 
 
 def set_health(draft: Draft) -> None:
@@ -22,9 +23,10 @@ def set_health(draft: Draft) -> None:
             draft.put("health.ready", tells | _times(telling), telling)
         elif tells and _failing_s(telling) < _failing_s(liveness):
             telling.warn(
+                Harmless.DETAIL,
                 "this probe's timings are ignored, because the livenessProbe makes the same check, so a "
                 f"failing pod stays ready for {_failing_s(liveness)} seconds; give this probe another path "
-                "or command"
+                "or command",
             )
     elif tells:
         draft.put("health", tells | _times(telling) | start | {"restart": False}, telling)
@@ -34,7 +36,7 @@ def _usable(draft: Draft, probe: Part) -> dict[str, Any] | None:
     """Return the fields that say how a probe checks; ``None`` without one, or if it is left out."""
     check = _check_of(draft, probe) if probe else None
     if check and "port" in check and draft.container.path != draft.pod.containers[0].path:
-        probe.warn("is ignored: a sidecar supports only exec probes")
+        probe.warn(Harmless.DETAIL, "is ignored: a sidecar supports only exec probes")
         return None
     return check
 
@@ -68,7 +70,7 @@ def _check_of(draft: Draft, probe: Part) -> dict[str, Any] | None:
         return None
     action = probe.at(name)
     if action.at("host").text() not in {"", "localhost", "127.0.0.1"}:
-        action.at("host").warn("is ignored: a probe always connects to the pod itself")
+        action.at("host").warn(Harmless.DETAIL, "is ignored: a probe always connects to the pod itself")
     port = draft.pod.port_number(action.at("port").required())
     if not port:
         if action.at("port"):
@@ -84,12 +86,14 @@ def _http(action: Part) -> dict[str, Any]:
     """Return the check for an ``httpGet``; it only connects where the node cannot ask in the same way."""
     if action.at("scheme").choice("HTTP", "HTTPS") == "HTTPS":
         action.at("scheme").warn(
-            "probes do not support HTTPS, so this probe only checks that the port accepts connections"
+            Harmless.DETAIL,
+            "probes do not support HTTPS, so this probe only checks that the port accepts connections",
         )
         return {"tcp": True}
     if action.at("httpHeaders"):
         action.at("httpHeaders").warn(
-            "probes cannot send headers, so this probe only checks that the port accepts connections"
+            Harmless.DETAIL,
+            "probes cannot send headers, so this probe only checks that the port accepts connections",
         )
         return {"tcp": True}
     return {"http": "/" + action.at("path").text().removeprefix("/")}

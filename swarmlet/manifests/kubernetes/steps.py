@@ -8,6 +8,7 @@ from swarmlet.manifests.kubernetes.containers import set_container
 from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.mounts import FOR_STEPS, set_scratch_limit
 from swarmlet.manifests.kubernetes.names import volume_name
+from swarmlet.model.warning_classes import Harmless, Tolerated
 
 
 def set_steps(main: Draft) -> None:
@@ -39,10 +40,11 @@ def _warn_of_inherited(step: Draft, main: Draft) -> None:
     """Warn where an init container asks for other settings than it gets from the first container."""
     limits = step.container.at("resources", "limits")
     if step.fields.get("resources") not in (None, main.fields.get("resources")):
-        limits.warn("is ignored: an init container uses the limits of the first container")
+        limits.warn(Harmless.DETAIL, "is ignored: an init container uses the limits of the first container")
     if len({draft.fields.get("container", {}).get("read_only") for draft in (step, main)}) > 1:
         step.container.at("securityContext", "readOnlyRootFilesystem").warn(
-            "an init container uses the readOnlyRootFilesystem setting of the first container"
+            Tolerated.POD_IDENTITY,
+            "an init container uses the readOnlyRootFilesystem setting of the first container",
         )
 
 

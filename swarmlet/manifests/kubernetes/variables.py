@@ -10,6 +10,7 @@ from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.names import LAST_APPLIED
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.model.text import HIDDEN
+from swarmlet.model.warning_classes import Harmless, Tolerated
 
 _REFERENCE: Final = re.compile(r"\$\$|\$\(([^()]{1,255})\)")
 _OF_METADATA: Final = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]\Z")
@@ -106,13 +107,17 @@ def downward(draft: Draft, source: Part) -> str | None:
     if reference := source.at("resourceFieldRef"):
         own = draft.container.at("name").text()
         if reference.at("containerName").text(own) != own:
-            reference.at("containerName").warn(f"is ignored: the value comes from the container {own[:63]}")
+            reference.at("containerName").warn(
+                Harmless.DETAIL, f"is ignored: the value comes from the container {own[:63]}"
+            )
         group, _, name = reference.at("resource").required().text().partition(".")
         amount = draft.container.at("resources", group, name) or draft.container.at(
             "resources", "limits", name
         )
         if not amount:
-            reference.warn("is ignored, because the container does not set that limit or request")
+            reference.warn(
+                Harmless.FAILS_OPENLY, "is ignored, because the container does not set that limit or request"
+            )
             return None
         return str(math.ceil(amount.quantity() / (reference.at("divisor").quantity() or 1)))
     if not source.at("fieldRef"):
@@ -140,15 +145,19 @@ def _field_ref(draft: Draft, path: Part) -> str | None:
         )
         return None
     if name == "metadata.name" and pod.key.kind not in {"Pod", "StatefulSet"}:
-        path.warn(f"has the same value ({pod.own_name}) in every pod; for each pod's own name, use $HOSTNAME")
+        path.warn(
+            Tolerated.POD_IDENTITY,
+            f"has the same value ({pod.own_name}) in every pod; for each pod's own name, use $HOSTNAME",
+        )
     if (
         name in {"status.podIP", "status.podIPs"}
         and not is_left_out
         and not (pod.is_process or pod.spec.at("hostNetwork").flag())
     ):
         path.warn(
+            Tolerated.POD_IDENTITY,
             f"is {_ANY_ADDRESS}: a program can listen on that address, but must give other pods its "
-            "$HOSTNAME instead"
+            "$HOSTNAME instead",
         )
         return _ANY_ADDRESS
     known = {
@@ -197,7 +206,7 @@ def _of_service(draft: Draft, name: str | None, origin: Part) -> _Variable | Non
     if name not in namespace.variables or namespace.is_as_before(draft.pod):
         return None
     if not draft.pod.has_service_links:
-        origin.warn(f"$({name}) is not expanded, because enableServiceLinks is false")
+        origin.warn(Harmless.AS_ORIGINAL, f"$({name}) is not expanded, because enableServiceLinks is false")
         return None
     text, key = namespace.variables[name]
     draft.sources.uses.add(key)
@@ -214,16 +223,22 @@ def _with_target_ports(draft: Draft, text: str, origin: Part) -> str:
         if reason := namespace.why_not_found(service):
             if service.type not in {"ClusterIP", "ExternalName"} and not service.selects(pod):
                 origin.warn(
-                    f"the name {service.key.name} does not resolve: {reason}", namespace.topic_of(service)
+                    Harmless.FAILS_OPENLY,
+                    f"the name {service.key.name} does not resolve: {reason}",
+                    namespace.topic_of(service),
                 )
         elif namespace.has_engine_name(service, pod):
             pods = namespace.selected(service)
             text = service.redirected(text, pods[0]) if any(map(namespace.is_together, pods)) else text
         elif pod.is_process:
             origin.warn(
+                Harmless.FAILS_OPENLY,
                 f"a process cannot resolve the name {service.key.name}: use the variable $SWARM_SERVICE_... "
-                "instead"
+                "instead",
             )
         elif pod.spec.at("hostNetwork").flag():
-            origin.warn(f"the name {service.key.name} does not resolve: {pod.key} {pod.why_apart}")
+            origin.warn(
+                Harmless.FAILS_OPENLY,
+                f"the name {service.key.name} does not resolve: {pod.key} {pod.why_apart}",
+            )
     return text

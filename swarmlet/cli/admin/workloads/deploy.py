@@ -18,6 +18,7 @@ from swarmlet.errors import Code, Exit, SwarmletError, error
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.states import FINISHED
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload import ends_by_itself
 from swarmlet.tokens.durations import length_of_time
 
@@ -229,7 +230,7 @@ def _show(view: DeploymentView, output: str, render: Renderer) -> None:
     )
     for item in view.items:
         if item.change is Change.GONE:
-            render.warn(f"{item.name} {_GONE}")
+            render.warn(Harmless.AS_ORIGINAL.note(f"{item.name} {_GONE}"))
     for warning in view.warnings:
         render.warn(warning)
 
@@ -266,7 +267,11 @@ def follow_changes(items: Iterable[ChangeView], api: Api, render: Renderer, limi
         elif ends_by_itself(result.item.spec) and result.item.state in FINISHED:
             render.say(f"to run it again:  stratoswarm trigger {result.item.name}")
         elif result.item.condition:
-            render.warn(f"{result.item.name} is unchanged, and {result.item.condition}: {result.item.reason}")
+            render.warn(
+                Harmless.AS_BEFORE.note(
+                    f"{result.item.name} is unchanged, and {result.item.condition}: {result.item.reason}"
+                )
+            )
         elif result.was_awaited:
             render.say(f"{result.item.name} {result.said}")
         if result.failure is None:

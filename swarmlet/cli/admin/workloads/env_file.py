@@ -11,12 +11,13 @@ from swarmlet.config.variables import variables_of
 from swarmlet.errors import usage_error
 from swarmlet.manifests.variables import raw_variables
 from swarmlet.model.names import few
+from swarmlet.model.warning_classes import Harmless, Notice
 
 _FORM = "write one NAME=VALUE per line"
 _MEND = "correct the file, then run the same command again"
 
 
-def read_env_file(path: str, warn: Callable[[str], None] = lambda _text: None) -> dict[str, str]:
+def read_env_file(path: str, warn: Callable[[Notice], None] = lambda _text: None) -> dict[str, str]:
     """Return the variables in the file ``path``, or on standard input; warn where Docker differs.
 
     Raises:
@@ -37,7 +38,9 @@ def read_env_file(path: str, warn: Callable[[str], None] = lambda _text: None) -
         name for name, value in variables.items() if literal.get(name, value).strip() != value.strip()
     ]:
         warn(
-            f"{path}: quotation marks and comments are removed from {few(names, 5)}, as Compose does;"
-            " docker run would keep them"
+            Harmless.AS_ORIGINAL.note(
+                f"{path}: quotation marks and comments are removed from {few(names, 5)}, as Compose does;"
+                " docker run would keep them"
+            )
         )
     return variables

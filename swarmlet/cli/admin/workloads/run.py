@@ -22,6 +22,7 @@ from swarmlet.errors import Exit, SwarmletError, usage_error
 from swarmlet.model.spec import LogsPolicy, Mode
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import WorkloadView
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload_requests import SubmitRequest
 from swarmlet.tokens.durations import length_of_time
 
@@ -89,11 +90,11 @@ def run(options: list[argparse.Action], args: argparse.Namespace, api: Api, rend
     _refuse_contradictions(args)
     request = _with_files(args, api, build_request(args, args.rest, render.warn), render)
     if literal := unreplaced(request.command, request.env):
-        render.warn(literal)
+        render.warn(Harmless.AS_ORIGINAL.note(literal))
     if (args.attach or args.wait) and request.mode is Mode.DAEMON:
-        render.warn(_DAEMONS_REPEAT)
+        render.warn(Harmless.ADVICE.note(_DAEMONS_REPEAT))
     if args.attach and inputs.has_waiting_data():
-        render.warn(_NO_INPUT)
+        render.warn(Harmless.AS_ORIGINAL.note(_NO_INPUT))
     request = replace(request, logs=request.logs or _WHILE_ATTACHED) if args.attach else request
     limit = None if args.timeout is None else float(length_of_time(args.timeout))
     if args.dry_run:

@@ -26,12 +26,13 @@ from swarmlet.manifests.short_forms import (
 )
 from swarmlet.model.admission import ANYONE
 from swarmlet.model.spec import TMP_BYTES, Mode, Port
+from swarmlet.model.warning_classes import Harmless, Notice
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
 
 
 def build_request(
-    args: argparse.Namespace, command: tuple[str, ...], warn: Callable[[str], None] = lambda _text: None
+    args: argparse.Namespace, command: tuple[str, ...], warn: Callable[[Notice], None] = lambda _text: None
 ) -> SubmitRequest:
     """Return the request that the arguments describe; the coordinator checks its limits.
 
@@ -45,10 +46,13 @@ def build_request(
         "command": command,
         "env": environment_of(args, warn),
     }
-    _add_scratch(fields, args.scratch, warn)
+    _add_scratch(fields, args.scratch)
     for path in (path for path in args.outputs or () if "," in path):
         warn(
-            f"--outputs {path} is read as one path that contains a comma; repeat --outputs for several paths"
+            Harmless.ADVICE.note(
+                f"--outputs {path} is read as one path that contains a comma; repeat --outputs for several"
+                " paths"
+            )
         )
     fields |= _secrets(args)
     fields |= _public_ports(args.ports) if args.public else {}
@@ -126,7 +130,7 @@ def _fields(args: argparse.Namespace) -> dict[str, Any]:
     return fields
 
 
-def environment_of(args: argparse.Namespace, warn: Callable[[str], None]) -> dict[str, str]:
+def environment_of(args: argparse.Namespace, warn: Callable[[Notice], None]) -> dict[str, str]:
     """Return the variables of all files, where later files win, and over them the typed ones."""
     variables: dict[str, str] = {}
     for path in args.env_file:
@@ -139,7 +143,7 @@ def environment_of(args: argparse.Namespace, warn: Callable[[str], None]) -> dic
     return variables
 
 
-def _add_scratch(fields: dict[str, Any], typed: list[str], warn: Callable[[str], None]) -> None:
+def _add_scratch(fields: dict[str, Any], typed: list[str]) -> None:
     """Set the directories of ``--tmpfs`` without Docker's options, and a size above the usual one."""
     places = [scratch_of(text) for text in typed]
     fields["scratch"] = [place.path for place in places]
@@ -153,7 +157,10 @@ def _add_scratch(fields: dict[str, Any], typed: list[str], warn: Callable[[str],
         if size > TMP_BYTES:
             large.append(size)
         if place.unkept:
-            warn(f"--tmpfs {place.path} ignores {', '.join(place.unkept)}: {OPEN_SCRATCH}")
+            raise usage_error(
+                f"--tmpfs {place.path} cannot have {', '.join(place.unkept)}: {OPEN_SCRATCH}",
+                "to accept that, remove those options",
+            )
     if large:
         fields.setdefault("container", {})["scratch_mb"] = scratch_megabytes(large)
 

@@ -30,6 +30,7 @@ from swarmlet.errors import Code, error, invalid_request
 from swarmlet.manifests.shared_volumes import with_owners
 from swarmlet.model.names import few
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.warning_classes import Harmless, Notice
 from swarmlet.model.workload import WorkloadSpec
 
 _SPREAD: Final = (
@@ -152,15 +153,33 @@ def why_spread(cluster: ClusterState, app: str, joining: Collection[str]) -> str
     )
 
 
-def limited_neighbours(cluster: ClusterState, app: str, own_names: Collection[str]) -> Iterator[str]:
+def refuse_limited_neighbours(cluster: ClusterState, app: str, own_names: Collection[str]) -> None:
+    """Refuse to add workloads to an app of restricted users, unless the deployment lists theirs too.
+
+    Raises:
+        SwarmletError: ``SWL-608``: their workloads could reach the new ones.
+    """
+    rows = [row for row in map(cluster.workloads.__getitem__, cluster.names.of_app(app)) if not row.stopping]
+    others = sorted(row.spec.own_name for row in rows if row.spec.own_name not in own_names)
+    if others and all(cluster.people.is_limited(row.created_by) for row in rows):
+        raise invalid_request(
+            f"the app {app} belongs to the restricted user {rows[0].created_by.partition(':')[2]}, and"
+            f" {few(others, 5)} could reach the new workloads",
+            "give your app another name, or deploy with  --prune  to remove those workloads",
+        )
+
+
+def limited_neighbours(cluster: ClusterState, app: str, own_names: Collection[str]) -> Iterator[Notice]:
     """Yield a warning for each further workload of an application that a limited person has made."""
     for row in (cluster.workloads[item] for item in sorted(cluster.names.of_app(app)) if app):
         name = row.spec.own_name
         if not row.stopping and name not in own_names and cluster.people.is_limited(row.created_by):
             yield (
-                f"{name}, which belongs to the restricted user {row.created_by.partition(':')[2]}, is also"
-                f" in the app {app} and can reach its workloads; to prevent that, run  stratoswarm stop"
-                f" {app}/{name}"
+                Harmless.AS_BEFORE.note(
+                    f"{name}, which belongs to the restricted user {row.created_by.partition(':')[2]}, is"
+                    f" also in the app {app} and can reach its workloads; to prevent that, run  stratoswarm"
+                    f" stop {app}/{name}"
+                )
             )
 
 

@@ -23,6 +23,7 @@ from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.requests import Placing
 from swarmlet.model.spec import Mode
+from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
 from swarmlet.model.workload import RestartPolicy, WorkloadSpec, stays_failed
 
 _NAMED: Final = 5
@@ -30,16 +31,21 @@ _NAMED: Final = 5
 
 def place_app(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], placing: Placing) -> Prepared:
     """Return the workloads of a Compose file, spread over nodes if they may be and no node takes them all."""
-    placed, warnings = [spec if spec.together else _restart_on_failure(spec) for spec in specs], list[str]()
+    placed, warnings = (
+        [spec if spec.together else _restart_on_failure(spec) for spec in specs],
+        list[Notice](),
+    )
     may_spread = placing is Placing.FITTING and not any(_needs_one_node(cluster, spec) for spec in specs)
     if may_spread and (reason := _why_not_together(cluster, app, placed)):
         spread = [host_names.spread(_restart_on_failure(spec)) for spec in placed]
         if _all_fit(cluster, app, spread):
             placed = spread
             warnings.append(
-                f"{app} is spread over several nodes, so  depends_on  is ignored and service names work only"
-                f" for TCP. No single node can run the whole app: {reason}. To accept this and hide the"
-                " warning, add  x-together: false  at the top of the file"
+                Tolerated.NO_ORDER.note(
+                    f"{app} is spread over several nodes, so  depends_on  is ignored and service names work"
+                    f" only for TCP. No single node can run the whole app: {reason}. To accept this and hide"
+                    " the warning, add  x-together: false  at the top of the file"
+                )
             )
     return Prepared(placed, (*warnings, *_replica_warnings(cluster, placed)))
 
@@ -105,12 +111,14 @@ def _homes(cluster: ClusterState, spec: WorkloadSpec) -> list[NodeRecord]:
     return [home for home in homes if home is not None]
 
 
-def _replica_warnings(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> Iterator[str]:
+def _replica_warnings(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
     """Yield a warning if replicas share one node though the cluster has several."""
     several = [spec.own_name for spec in specs if spec.together and spec.replicas > 1]
     if several and sum(node.state not in PAST for node in cluster.nodes.values()) > 1:
         yield (
-            f"all replicas of {few(several, _NAMED)} run on the same node as the rest of their app, and go"
-            " down if that node fails. To spread them over nodes, add  x-together: false  at the top of the"
-            " file"
+            Harmless.DETAIL.note(
+                f"all replicas of {few(several, _NAMED)} run on the same node as the rest of their app, and"
+                " go down if that node fails. To spread them over nodes, add  x-together: false  at the top"
+                " of the file"
+            )
         )

@@ -28,6 +28,7 @@ from swarmlet.coordinator.control.deployments.applications import (
     in_application,
     limited_neighbours,
     pool_of,
+    refuse_limited_neighbours,
     seat_for,
     why_spread,
 )
@@ -95,6 +96,7 @@ from swarmlet.model.spec import Mode
 from swarmlet.model.steps import all_env
 from swarmlet.model.update_policy import OnFailure
 from swarmlet.model.volumes import FolderCopy
+from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
 from swarmlet.model.workload import WorkloadSpec, privileges_of, with_settings_change
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -123,7 +125,7 @@ class Plan(NamedTuple):
     diffs: Sequence[Difference]
     ids: dict[str, str]
     found: Sequence[Finding]
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
     steer: tuple[Steer, ...] = ()
     released: tuple[Adjust, ...] = ()
     copies: Mapping[str, Sequence[FolderCopy]] = MappingProxyType({})
@@ -181,6 +183,8 @@ async def planned(
         found = await _found(context, request, requested)
     now_ms = context.now_ms()
     completed, warnings = await _completed(context, request, requested, replicas, is_trial=request.dry_run)
+    if request.app and request.workloads and not request.prune:
+        refuse_limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
     if not request.privileged:
         refuse_new_privileges(cluster, request.app, completed)
     warnings += tuple(dict.fromkeys(in_place_warnings(cluster, request.app, completed)))
@@ -331,7 +335,7 @@ async def _completed(
     named = in_application(context.services.cluster, request.app, requested, request.app_volumes or ())
     if replicas := replicas or idle.replicas_of(context.services.cluster, request):
         named = [replace(spec, replicas=replicas.get(spec.own_name, spec.replicas)) for spec in named]
-    told: list[str] = []
+    told: list[Notice] = []
     if context.access.scope:
         refuse_subnets(named)
         named, told = domain_claims.without_implied(named)
@@ -355,7 +359,7 @@ async def _completed(
         await refuse_unset(reader, spec, renewed)
     specs = list(pull_rules.carried(context.services.cluster, request.app, specs, _every(request)))
     if request.every and not any(pull_rules.may_pull(spec) for spec in specs):
-        told.append(pull_rules.NOTHING_TO_PULL)
+        told.append(Harmless.NO_EFFECT.note(pull_rules.NOTHING_TO_PULL))
     cluster = context.services.cluster
     if request.compose and request.app:
         specs, of_variables = spell_variables(cluster, request, specs)
@@ -503,11 +507,12 @@ def _deployment_view(
     others = limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
     files = warn_of_writable_files(cluster, diffs)
     split = why_split(cluster, rows_of(cluster, request.app)) if request.app else ""
+    apart = map(Tolerated.OTHER_VOLUME.note, filter(None, (spread, split)))
     return DeploymentView(
         app=request.app,
         items=tuple(_change_view(context, diff, ids, trial) for diff in diffs),
         dry_run=request.dry_run,
-        warnings=tuple(filter(None, (*backups, spread, split, *files, *(() if request.prune else others)))),
+        warnings=(*backups, *apart, *files, *(() if request.prune else others)),
     )
 
 

@@ -20,22 +20,23 @@ from swarmlet.model.network_spec import Domain
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.rollout import Phase
+from swarmlet.model.warning_classes import Harmless, Notice
 from swarmlet.model.workload import WorkloadSpec
 
 #: The reason why a limited person gets no domain.
 NOT_LIMITED: Final = "restricted users cannot assign domains"
 
 
-def without_implied(specs: Sequence[WorkloadSpec]) -> tuple[list[WorkloadSpec], list[str]]:
+def without_implied(specs: Sequence[WorkloadSpec]) -> tuple[list[WorkloadSpec], list[Notice]]:
     """Return workloads without the domains of their labels, and a warning for each with the reason."""
     names = sorted({domain.name for spec in specs for domain in spec.domains or () if domain.implied})
     kept = [_with(spec, [one for one in spec.domains or () if not one.implied]) for spec in specs]
-    return kept, [f"{name} is ignored: {NOT_LIMITED}" for name in names]
+    return kept, [Harmless.FAILS_OPENLY.note(f"{name} is ignored: {NOT_LIMITED}") for name in names]
 
 
 def claimed(
     cluster: ClusterState, specs: Sequence[WorkloadSpec], ending: Collection[str] = ()
-) -> tuple[list[WorkloadSpec], list[str]]:
+) -> tuple[list[WorkloadSpec], list[Notice]]:
     """Return workloads without the implied domains that others have, and a warning for each of those.
 
     ``specs`` replace the workloads of their names, and those with a name in ``ending`` end.
@@ -65,7 +66,11 @@ def claimed(
                 raise invalid_request(
                     fault, "choose another domain" if domain.name == cluster.dashboard else hint
                 )
-            warnings += [f"{spec.own_name} gets no domain from its labels: {fault}"] if fault else []
+            warnings += (
+                [Harmless.FAILS_OPENLY.note(f"{spec.own_name} gets no domain from its labels: {fault}")]
+                if fault
+                else []
+            )
         # A path above a lost guard might let everybody in. The others stay, or a shorter one gets them.
         guards = [domain for domain, fault in faults.items() if fault and domain.visitors]
         granted = (domain for domain, fault in faults.items() if not fault)
@@ -108,7 +113,7 @@ def released(cluster: ClusterState, request: DeployRequest) -> tuple[Adjust, ...
     )
 
 
-def closed_paths(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[str]:
+def closed_paths(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
     """Yield a warning for each path of a deployment's domains that a stopped workload keeps."""
     places = {place_of(domain) for spec in specs for domain in spec.domains or ()}
     hosts, names = {name for name, _, _ in places}, {spec.own_name for spec in specs}
@@ -116,16 +121,20 @@ def closed_paths(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec])
         for domain in row.spec.domains or ():
             if row.spec.own_name not in names and domain.name in hosts and place_of(domain) not in places:
                 yield (
-                    f"{domain.name}{domain.path.rstrip('/')} returns error 503, because it is routed to"
-                    f" {row.spec.own_name}, which is stopped; to release the path, deploy with --prune"
+                    Harmless.FAILS_OPENLY.note(
+                        f"{domain.name}{domain.path.rstrip('/')} returns error 503, because it is routed to"
+                        f" {row.spec.own_name}, which is stopped; to release the path, deploy with --prune"
+                    )
                 )
 
 
-def misspelt_endings(specs: Iterable[WorkloadSpec]) -> Iterator[str]:
+def misspelt_endings(specs: Iterable[WorkloadSpec]) -> Iterator[Notice]:
     """Yield a warning for each domain whose ending is nearly one for the own network."""
     for name in sorted({domain.name for spec in specs for domain in spec.domains or ()}):
         if meant := meant_local_name(name):
-            yield f"{name} is treated as a public domain, which needs a DNS record: did you mean {meant}?"
+            yield Harmless.ADVICE.note(
+                f"{name} is treated as a public domain, which needs a DNS record: did you mean {meant}?"
+            )
 
 
 def refuse_taken(sites: Iterable[Site], spec: WorkloadSpec, replicas: int = 1) -> None:
@@ -220,13 +229,15 @@ def _with(spec: WorkloadSpec, domains: Sequence[Domain]) -> WorkloadSpec:
     return replace(spec, domains=tuple(domains) or UNSET) if spec.domains else spec
 
 
-def replaced_labels(versions: Iterable[tuple[WorkloadSpec, WorkloadSpec]]) -> Iterator[str]:
+def replaced_labels(versions: Iterable[tuple[WorkloadSpec, WorkloadSpec]]) -> Iterator[Notice]:
     """Yield a warning for each workload whose new ``x-domain`` takes away domains that its labels gave it."""
     for old, new in versions:
         kept = {(domain.name, domain.path) for domain in new.domains or ()}
         lost = {one.name for one in old.domains or () if one.implied and (one.name, one.path) not in kept}
         if lost and any(not domain.implied for domain in new.domains or ()):
             yield (
-                f"{new.own_name} loses {few(sorted(lost), 5)}, because  x-domain  replaces the domains from "
-                "proxy labels and VIRTUAL_HOST. To keep them, list them in  x-domain  too"
+                Harmless.AS_WRITTEN.note(
+                    f"{new.own_name} loses {few(sorted(lost), 5)}, because  x-domain  replaces the domains"
+                    " from proxy labels and VIRTUAL_HOST. To keep them, list them in  x-domain  too"
+                )
             )

@@ -15,6 +15,7 @@ from swarmlet.errors import invalid_request
 from swarmlet.link.stream_targets import FolderCopiesTarget, FoldersCopied
 from swarmlet.model.backups import TransferList
 from swarmlet.model.requests import DeployRequest
+from swarmlet.model.warning_classes import Tolerated
 
 
 async def begin(context: Context, request: DeployRequest) -> TransferList:
@@ -46,7 +47,7 @@ async def _switch(context: Context, plan: deploy.Plan, job: Job) -> None:
             copied = await steps.ask(node_uid, FolderCopiesTarget(tuple(copies)), FoldersCopied)
             if copied.conflicts:
                 raise folder_copies.conflict_refusal(node, copied.conflicts)
-            job.warn(*(f"the copy lacks {loss}" for loss in copied.losses))
+            job.warn(*(Tolerated.INEXACT_RESTORE.note(f"the copy lacks {loss}") for loss in copied.losses))
             for copy in copies:
                 job.note(f"copied the volume {copy.volume} into {copy.host_path} on {node}")
         view = await deploy.deploy(context, replace(request, found=tuple(plan.found)))

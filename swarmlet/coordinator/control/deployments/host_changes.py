@@ -20,6 +20,7 @@ from swarmlet.model.paths import from_root
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import describe_other_kind, key_of
+from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
 from swarmlet.model.workload import WorkloadSpec, host_access, privileges_of
 
 
@@ -76,7 +77,7 @@ def _new_privileges(
 
 def host_warnings(
     cluster: ClusterState, request: DeployRequest, diffs: Sequence[Difference]
-) -> Iterator[str]:
+) -> Iterator[Notice]:
     """Yield where folders hide data, ports open for IPv6, and privileges have no effect."""
     rows = oldest_first(cluster, request.app) if request.app else ()  # also stopped ones
     earlier, copied = {row.spec.name: row for row in rows}, {one.key for one in request.copies or ()}
@@ -84,36 +85,48 @@ def host_warnings(
         was_ipv4 = row and row.rollout.ipv4_version == row.version and change in NEW
         if was_ipv4 and (ports := [port.publish for port in spec.ports if port.publish and not port.address]):
             yield (
-                f"the published ports of {spec.own_name} are now also open on IPv6. To keep them IPv4 only,"
-                f" bind them to 0.0.0.0, as in  0.0.0.0:{ports[0]}:PORT"
+                Harmless.AS_WRITTEN.note(
+                    f"the published ports of {spec.own_name} are now also open on IPv6. To keep them IPv4"
+                    f" only, bind them to 0.0.0.0, as in  0.0.0.0:{ports[0]}:PORT"
+                )
             )
         folders = {from_root(folder.path): folder for folder in spec.folders or () if not folder.source}
         before = row or earlier.get(spec.name)
-        yield from left_folders(before.spec, spec) if before and change in NEW else ()
+        if before and change in NEW:
+            yield from map(Tolerated.OTHER_VOLUME.note, left_folders(before.spec, spec))
         for volume in before.spec.volumes if before else ():
             key = key_of(spec, 0, volume)
             is_left = key not in copied and (row or cluster.homes.copies(key))
             if is_left and (folder := folders.get(from_root(volume.path))):
                 yield (
-                    f"{spec.own_name} now mounts the host folder {folder.host_path or folder.name} at"
-                    f" {folder.path}. The data that it wrote to that path stays in the volume {volume.name},"
-                    " and is not copied"
+                    Tolerated.OTHER_VOLUME.note(
+                        f"{spec.own_name} now mounts the host folder {folder.host_path or folder.name} at"
+                        f" {folder.path}. The data that it wrote to that path stays in the volume"
+                        f" {volume.name}, and is not copied"
+                    )
                 )
     specs = [diff.spec for diff in diffs if diff.change is not Change.REMOVE]
     if copied or any(spec.backup for spec in specs):
-        yield from filter(None, [why_not_backed_up(specs)])
+        yield from _warn_of_folders(specs)
     yield from ambiguous_folders(cluster, specs)
     if any(host_access(diff.spec) for diff in diffs):
         whole = cluster.whole
         allowing = [agent.facts for agent in whole.agents.values() if PRIVILEGED in agent.facts]
         if allowing and all(MAPS_ROOT in facts for facts in allowing):
             yield (
-                "the container engine is rootless, so privileged containers get only the permissions of the"
-                " engine's user. Bluetooth and most devices need an engine that runs as root"
+                Harmless.FAILS_OPENLY.note(
+                    "the container engine is rootless, so privileged containers get only the permissions of"
+                    " the engine's user. Bluetooth and most devices need an engine that runs as root"
+                )
             )
 
 
-def in_place_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[str]:
+def _warn_of_folders(specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
+    if warning := why_not_backed_up(specs):
+        yield Tolerated.HOST_FOLDERS.note(warning)
+
+
+def in_place_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
     """Yield where data stays behind, and what backups lack from this deployment on.
 
     Raises:
@@ -122,13 +135,13 @@ def in_place_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadS
     rows = {row.spec.name: row for row in oldest_first(cluster, app)} if app else {}
     is_first = sources_of(specs) != sources_of(row.spec for row in rows.values())
     if (is_first or any(spec.backup for spec in specs)) and (warning := why_not_copied(specs)):
-        yield warning
+        yield Tolerated.HOST_FOLDERS.note(warning)
     for spec in (spec for spec in specs if spec.name in rows):
         row = rows[spec.name]
         for change, way in _changes(row.spec, spec):
             if not (row.stopping or is_over(cluster, row)):
                 raise invalid_request(change, f"{way}  stratoswarm stop --app {app}  and deploy again")
-            yield change
+            yield Tolerated.OTHER_VOLUME.note(change)
 
 
 def _changes(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[tuple[str, str]]:
@@ -173,15 +186,19 @@ def left_folders(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[str]:
             )
 
 
-def restore_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[str]:
+def restore_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
     """Yield the host folders that a restore lacks or takes away, and the privileges that it adds."""
-    yield from filter(None, [why_not_backed_up(specs)])
+    yield from _warn_of_folders(specs)
     for spec, new in _new_privileges(cluster, app, specs):
-        yield f"this backup gives {spec.own_name} access to its node, which amounts to root: {few(new, 8)}"
+        yield Tolerated.INEXACT_RESTORE.note(
+            f"this backup gives {spec.own_name} access to its node, which amounts to root: {few(new, 8)}"
+        )
     now = {row.spec.name: row.spec for row in oldest_first(cluster, app)} if app else {}
     for spec in specs:
         for sentence in left_folders(now.get(spec.name, spec), spec):
-            yield f"this backup is from before the switch to a host folder, so {sentence}"
+            yield Tolerated.INEXACT_RESTORE.note(
+                f"this backup is from before the switch to a host folder, so {sentence}"
+            )
 
 
 def refuse_going_back(now: WorkloadSpec, earlier: WorkloadSpec) -> None:
@@ -213,14 +230,16 @@ def possible_nodes(
     return sorted(node.name for node in sharing if not unmet(constraints, node))
 
 
-def ambiguous_folders(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> Iterator[str]:
+def ambiguous_folders(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
     """Yield a warning if a single replica writes to a path that several of its possible nodes share."""
     for spec in (one for one in specs if one.replicas == 1 and one.mode is not Mode.DAEMON):
         for path in (one.host_path for one in spec.folders or () if one.host_path and not one.read_only):
             if len(nodes := possible_nodes(cluster, specs, spec, path)) > 1:
                 yield (
-                    f"{few(nodes, 3)} all share the host folder {path}, and {spec.own_name} may start on any"
-                    " of them. Unless they use the same storage, pin the service with the constraint"
-                    "  node.hostname == NODE"
+                    Tolerated.HOST_FOLDERS.note(
+                        f"{few(nodes, 3)} all share the host folder {path}, and {spec.own_name} may start on"
+                        " any of them. Unless they use the same storage, pin the service with the constraint"
+                        "  node.hostname == NODE"
+                    )
                 )
                 return

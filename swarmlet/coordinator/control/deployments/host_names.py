@@ -15,6 +15,7 @@ from swarmlet.coordinator.state.targets import serves
 from swarmlet.errors import invalid_request
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.warning_classes import Harmless, Notice
 from swarmlet.model.workload import MOST_NAMES, WorkloadSpec
 
 
@@ -43,16 +44,18 @@ def refuse_taken(cluster: ClusterState, specs: Collection[WorkloadSpec]) -> None
                 raise invalid_request(f"the name /{name} is already used by {holder}", "choose another name")
 
 
-def doubled(app: str, specs: Collection[WorkloadSpec]) -> Iterator[str]:
+def doubled(app: str, specs: Collection[WorkloadSpec]) -> Iterator[Notice]:
     """Yield a warning for each name that two workloads of a deployment have."""
     rows = (WorkloadRecord(spec.name, spec, 0, "", stopping=False, pending_reason="") for spec in specs)
     for row, name, rival in ServiceDirectory(rows).reach_of(app).missed:
         if rival is not None:
             both = f"{rival.spec.own_name} and {row.spec.own_name}"
-            yield f"{both} both use the name {name}, which resolves to only one of them"
+            yield Harmless.AS_ORIGINAL.note(
+                f"{both} both use the name {name}, which resolves to only one of them"
+            )
 
 
-def still_connected(cluster: ClusterState, diffs: Iterable[Difference]) -> Iterator[str]:
+def still_connected(cluster: ClusterState, diffs: Iterable[Difference]) -> Iterator[Notice]:
     """Yield a warning for each workload that leaves a shared network and is not restarted."""
     for change, spec, row, _ in diffs:
         if row is None or change not in {Change.ADJUST, Change.SCALE} or is_over(cluster, row):
@@ -60,6 +63,8 @@ def still_connected(cluster: ClusterState, diffs: Iterable[Difference]) -> Itera
         before, after = ({network for network, _ in shared_names(one)} for one in (row.spec, spec))
         if before - after or (spec.names == () and row.spec.names != ()):
             yield (
-                f"{spec.own_name} leaves a shared network or name, but connections that are already open"
-                f" continue; to close them, run  stratoswarm restart {shown_name(cluster, spec)}"
+                Harmless.AS_WRITTEN.note(
+                    f"{spec.own_name} leaves a shared network or name, but connections that are already open"
+                    f" continue; to close them, run  stratoswarm restart {shown_name(cluster, spec)}"
+                )
             )

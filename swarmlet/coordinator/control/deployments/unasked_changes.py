@@ -21,6 +21,7 @@ from swarmlet.model.names import few, to_node_name
 from swarmlet.model.paths import from_root
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import ContainerOptions, Mode, Network
+from swarmlet.model.warning_classes import Harmless, Notice
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
 _NAMED: Final = 5
@@ -31,7 +32,7 @@ class Prepared(NamedTuple):
     """Workloads as they will be deployed, and warnings of what differs from their file."""
 
     specs: list[WorkloadSpec]
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[Notice, ...] = ()
 
 
 def spell_variables(cluster: ClusterState, request: DeployRequest, specs: Sequence[WorkloadSpec]) -> Prepared:
@@ -52,7 +53,12 @@ def spell_variables(cluster: ClusterState, request: DeployRequest, specs: Sequen
         (changed, "the value is now read as in Docker Compose, which reads"),
     )
     return Prepared(
-        spelled, tuple(f"{few(sorted(names), _NAMED)}: {text} {how}" for names, text in texts if names)
+        spelled,
+        tuple(
+            Harmless.AS_ORIGINAL.note(f"{few(sorted(names), _NAMED)}: {text} {how}")
+            for names, text in texts
+            if names
+        ),
     )
 
 
@@ -60,8 +66,10 @@ def keep_finished_jobs(cluster: ClusterState, app: str, specs: Sequence[Workload
     """Leave the jobs that have succeeded as they are, if they only gain settings of their container."""
     kept = {job.name: job for job in _find_finished_jobs(cluster, app, specs)}
     warnings = (
-        f"{spec.own_name} has already succeeded, and is not rerun for a change of {changes}. To rerun it, run"
-        f"  stratoswarm stop {app}/{spec.own_name}  and deploy again"
+        Harmless.AS_BEFORE.note(
+            f"{spec.own_name} has already succeeded, and is not rerun for a change of {changes}. To rerun it,"
+            f" run  stratoswarm stop {app}/{spec.own_name}  and deploy again"
+        )
         for spec in specs
         if spec.name in kept
         if (changes := _describe_changes(kept[spec.name], spec))

@@ -10,9 +10,10 @@ from swarmlet.model.deployment_view import Change
 from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
 from swarmlet.model.volumes import key_of
+from swarmlet.model.warning_classes import Harmless, Notice
 
 
-def warn_of_writable_files(cluster: ClusterState, diffs: Iterable[Difference]) -> Iterator[str]:
+def warn_of_writable_files(cluster: ClusterState, diffs: Iterable[Difference]) -> Iterator[Notice]:
     """Yield what a service finds in each mounted file that becomes a volume."""
     for change, spec, row, _ in diffs:
         plain = (
@@ -24,12 +25,16 @@ def warn_of_writable_files(cluster: ClusterState, diffs: Iterable[Difference]) -
         earlier = {from_root(one.path) for one in volumes if cluster.homes.copies(key_of(spec, 0, one))}
         if earlier:
             yield (
-                f"{spec.own_name} gets back the data that it wrote to {few(sorted(earlier), 3)} when that"
-                " mount was last writable"
+                Harmless.KEEPS_MORE.note(
+                    f"{spec.own_name} gets back the data that it wrote to {few(sorted(earlier), 3)} when that"
+                    " mount was last writable"
+                )
             )
         if new := {from_root(one.path) for one in volumes} - earlier:
             yield (
-                f"from this version on, files that {spec.own_name} writes to {few(sorted(new), 3)} are"
-                " persistent. The service starts with the deployed content, and files that it has"
-                " written so far are not kept"
+                Harmless.AS_WRITTEN.note(
+                    f"from this version on, files that {spec.own_name} writes to {few(sorted(new), 3)} are"
+                    " persistent. The service starts with the deployed content, and files that it has"
+                    " written so far are not kept"
+                )
             )

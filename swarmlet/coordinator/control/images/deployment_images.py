@@ -19,6 +19,7 @@ from swarmlet.model.deployment_view import Change
 from swarmlet.model.pulls import FetchLine
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.steps import all_images
+from swarmlet.model.warning_classes import Harmless, Tolerated
 from swarmlet.model.workload import WorkloadSpec
 
 #: Seconds between two lines of progress.
@@ -90,14 +91,20 @@ async def _judged(survey: Survey, app: str, errands: Sequence[PullTask], *, pull
     failed = [outcome for outcome in outcomes if outcome.failure is not None]
     # What only a file wants pulled goes on with the image that its node has.
     passed = [one for one in failed if one.errand.anew and (one.is_unasked or not pull)]
-    warnings = [f"the image of {one.errand.spec.own_name} was not updated: {one.trouble}" for one in passed]
+    warnings = [
+        Tolerated.OTHER_IMAGE.note(f"the image of {one.errand.spec.own_name} was not updated: {one.trouble}")
+        for one in passed
+    ]
     others = [one for one in failed if one not in passed]
     others += await survey.run([one.errand._replace(anew=False) for one in passed])
     refused = [one for one in others if one.failure is not None and (one.errand.anew or not one.may_pass)]
     if refused:
         raise _refusal(app, refused, _missing(others))
     waiting = [one for one in others if one.may_pass and not one.is_unasked]
-    warnings += [f"{one.errand.spec.own_name} will wait for its image: {one.trouble}" for one in waiting]
+    warnings += [
+        Harmless.STATE.note(f"{one.errand.spec.own_name} will wait for its image: {one.trouble}")
+        for one in waiting
+    ]
     return FetchLine(warnings=tuple(warnings), found=found, missing=_missing(waiting))
 
 

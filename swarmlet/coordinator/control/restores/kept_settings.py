@@ -18,6 +18,7 @@ from swarmlet.coordinator.transfers.restore_plans import current_workload
 from swarmlet.errors import SwarmletError
 from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest
+from swarmlet.model.warning_classes import Notice, Tolerated
 from swarmlet.model.workload import WorkloadSpec, with_current_domains, with_schedule_of
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -46,7 +47,7 @@ def _with_schedule(workload: SubmitRequest, now: Mapping[str, WorkloadSpec]) -> 
     return with_schedule_of(workload, own) if own else workload
 
 
-def domain_warnings(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> Iterator[str]:
+def domain_warnings(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> Iterator[Notice]:
     """Yield a warning for each workload whose restored version has other domains than it has now."""
     for spec in specs:
         if row := current_workload(cluster, spec):
@@ -54,6 +55,8 @@ def domain_warnings(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> Ite
             for verb, names in (("loses", now - then), ("gets back", then - now)):
                 if names:
                     yield (
-                        f"{spec.own_name} {verb} the domain {few(sorted(names), 3)}, because its current"
-                        " domains do not work with the restored version"
+                        Tolerated.INEXACT_RESTORE.note(
+                            f"{spec.own_name} {verb} the domain {few(sorted(names), 3)}, because its current"
+                            " domains do not work with the restored version"
+                        )
                     )

@@ -37,6 +37,7 @@ from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.names import to_node_name
 from swarmlet.model.pulls import Finding
 from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.warning_classes import Harmless, Tolerated
 from swarmlet.model.workload import WorkloadSpec, pinned_image
 
 #: The replicas of a restore, by the uids of their nodes.
@@ -187,7 +188,12 @@ async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], No
                 )
                 losses = await _installed(steps, node_uid, install, job)
                 restored.append(cluster.called(node_uid))
-                job.warn(*(f"the copy on {restored[-1]} lacks {loss}" for loss in losses))
+                job.warn(
+                    *(
+                        Tolerated.INEXACT_RESTORE.note(f"the copy on {restored[-1]} lacks {loss}")
+                        for loss in losses
+                    )
+                )
             await steps.send_to(restore_plans.followers(rows, places))
             if is_kept:  # an earlier version may not read the volumes that stay
                 items = tuple(
@@ -253,13 +259,17 @@ async def _fetch_images(
             if fetched.failure is not None:
                 if not _had_no_image(request, pinned, places):
                     raise fetched.failure
-                job.warn(f"{spec.own_name} will not start: {fetched.failure.what}")
+                job.warn(
+                    Harmless.FAILS_OPENLY.note(f"{spec.own_name} will not start: {fetched.failure.what}")
+                )
             elif (request.identities or {}).get(spec.own_name, fetched.identity) != fetched.identity:
                 job.warn(
-                    f"{spec.own_name} will run a different image than the one that wrote its data:"
-                    f" {spec.image} did not come from a registry, and refers to a different image on"
-                    f" {context.services.cluster.called(node_uid)}. To include an image in backups, run"
-                    "  stratoswarm image push IMAGE  before you deploy"
+                    Tolerated.OTHER_IMAGE.note(
+                        f"{spec.own_name} will run a different image than the one that wrote its data:"
+                        f" {spec.image} did not come from a registry, and refers to a different image on"
+                        f" {context.services.cluster.called(node_uid)}. To include an image in backups, run"
+                        "  stratoswarm image push IMAGE  before you deploy"
+                    )
                 )
     return tuple(found)
 

@@ -38,6 +38,7 @@ from swarmlet.model.deployment_view import ChangeView
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.records import NodeRecord
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.transfer.backup_parts import Summary
 
 #: The most unusable backups of an application that are named.
@@ -150,7 +151,7 @@ class _Recovery:
                     )
                 except SwarmletError as failure:
                     if self.request.dry_run or lender.node_uid != self.node.node_uid:  # said with the plan
-                        job.warn(failure.fields.get("detail") or failure.what)
+                        job.warn(Harmless.STATE.note(failure.fields.get("detail") or failure.what))
                 else:
                     found += (_Found(backup, lender, folder) for backup in listed.items)
         return sorted(found, key=lambda one: -one.backup.made_ms)

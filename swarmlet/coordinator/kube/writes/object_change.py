@@ -30,6 +30,7 @@ from swarmlet.manifests.kubernetes.objects import WORKLOAD_KINDS
 from swarmlet.manifests.kubernetes.services import Service
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.steps import steps_of
+from swarmlet.model.warning_classes import Harmless
 
 #: The kinds as which the workloads of other kinds are shown after a ``deploy`` that stored no records.
 _SHOWN_AS: Final = {
@@ -84,7 +85,9 @@ class ObjectChange:
         for name, text in secret_values.sent_values(body).items() if key.kind == "Secret" else ():
             if not text and await secret_values.has_value(context, key, stored.get(key), name):
                 staging.warnings.append(
-                    f"{name} is empty, so its previous value is kept: to delete the value, remove the key"
+                    Harmless.KEEPS_MORE.note(
+                        f"{name} is empty, so its previous value is kept: to delete the value, remove the key"
+                    )
                 )
         return cls(staging, key, stored, live, owner.rows if owner else ())
 
@@ -219,7 +222,11 @@ class ObjectChange:
             raise error(Code.OUTSIDE_THE_SCOPE, user=self._context.access.shown, scope=scope)
         else:
             if self.is_unmanaged:
-                staging.warnings.append(f"{key} was not deployed with kubectl, and now follows this manifest")
+                staging.warnings.append(
+                    Harmless.AS_WRITTEN.note(
+                        f"{key} was not deployed with kubectl, and now follows this manifest"
+                    )
+                )
             await Reconciler(staging, self._stored, key).store(manifest, self.rows)
             await self._follow_service(manifest)
         self.result = self._predicted(

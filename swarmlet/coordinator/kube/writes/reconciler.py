@@ -43,6 +43,7 @@ from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import key_of
+from swarmlet.model.warning_classes import Harmless, Notice
 from swarmlet.model.workload import ends_by_itself
 
 #: Why an object waits whose first deployment was tried, and is still to be made.
@@ -157,7 +158,8 @@ class Reconciler:
             if key in self._options.edited:
                 known = tuple(remark for remark in known if remark.topic is not Topic.OLD_POD_FIRST)
         news = (item for item in result.warnings if item not in known and item.topic is not Topic.NO_PODS_YET)
-        staging.warnings += map(str, (*result.waits, *news))
+        staging.warnings += (Harmless.STATE.note(str(wait)) for wait in result.waits)
+        staging.warnings += (remark.notice for remark in news)
         if key in self._options.edited and key.kind in WORKLOAD_KINDS:
             staging.warnings += await asyncio.to_thread(self._news_of_services)
         if key.kind == "Secret":
@@ -167,12 +169,12 @@ class Reconciler:
         if key in self._members:
             await self._scale_or_restart(before)
 
-    def _news_of_services(self) -> list[str]:
+    def _news_of_services(self) -> list[Notice]:
         """Return the warnings that Services get by the subject's pods, which kubectl may send after them."""
         keys = services_of(self._subject, self._records)
         before, after = (converted(records, keys, self._options) for records in (self._before, self._records))
         return [
-            f"{key}: {remark}"
+            remark.row.note(f"{key}: {remark}")
             for key in keys
             for remark in after[key].warnings
             if remark not in before[key].warnings and remark.topic is not Topic.NO_PODS_YET
@@ -309,7 +311,7 @@ class Reconciler:
         record = self._members[key].record
         self._staging.records[key] = replace(record, waits=waits)
         if waits and waits != HELD and record.waits in {(), HELD} and key != self._subject:
-            self._staging.warnings.append(f"{key} is left unchanged: {waits[0]}")
+            self._staging.warnings.append(Harmless.AS_BEFORE.note(f"{key} is left unchanged: {waits[0]}"))
 
     def _app(self, member: _Member) -> str:
         return member.rows[0].spec.app if member.rows else app_of(self._subject.namespace)
@@ -344,7 +346,9 @@ class Reconciler:
             )
             self._staging.warnings += view.warnings
             self._staging.warnings += (
-                f"{item.name}: {item.detail}" for item in view.items if item.left_volumes
+                Harmless.KEEPS_MORE.note(f"{item.name}: {item.detail}")
+                for item in view.items
+                if item.left_volumes
             )
             for key in members.keys() - set(untouched):
                 await self._record_deployment(key, app)
@@ -409,7 +413,7 @@ class Reconciler:
         if record is None:
             return
         if is_paused(record.manifest):
-            staging.warnings += _while_paused(member, record)
+            staging.warnings += map(Harmless.STATE.note, _while_paused(member, record))
         is_deployed = record.deployed != (before.deployed if before else "")
         replicas = record.manifest.get("spec", {}).get("replicas", 1)
         restarts = before is not None and is_restarted(before.manifest, record.manifest) and not record.waits

@@ -17,6 +17,7 @@ from swarmlet.errors import Code, error
 from swarmlet.manifests.kubernetes.names import DEFAULT, Key, namespace_of, secret_name
 from swarmlet.model.names import few
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.warning_classes import Harmless
 
 _DESTROY = "list the volumes with  stratoswarm volume ls  and delete them with  stratoswarm volume rm"
 _RECENT_MS = 60_000
@@ -45,7 +46,9 @@ async def remove(
     )
     await _stop(staging, [row for row in runs if not row.stopping])
     if key.kind == "PersistentVolumeClaim":
-        staging.warnings.append(f"the data of {key.name} stays on its node, if it has any: {_DESTROY}")
+        staging.warnings.append(
+            Harmless.KEEPS_MORE.note(f"the data of {key.name} stays on its node, if it has any: {_DESTROY}")
+        )
     if key.kind == "Secret":
         await _remove_secrets(staging, key, stored[key])
     if not staging.context.access.scope:
@@ -96,7 +99,9 @@ async def _stop(staging: Staging, rows: Sequence[WorkloadRecord]) -> None:
     own_names = {row.spec.name: row.spec.own_name for row in rows}
     volumes = ((item.of or row.spec.name, item.name) for row in rows for item in row.spec.volumes)
     if names := sorted({f"{own_names.get(owner, owner)}/{name}" for owner, name in volumes}):
-        staging.warnings.append(f"the data of {few(names, 5)} stays on its node: {_DESTROY}")
+        staging.warnings.append(
+            Harmless.KEEPS_MORE.note(f"the data of {few(names, 5)} stays on its node: {_DESTROY}")
+        )
 
 
 async def _remove_secrets(staging: Staging, key: Key, record: Record) -> None:

@@ -45,6 +45,7 @@ from swarmlet.model.requests import DeployRequest, ScaleRequest, SecretRequest, 
 from swarmlet.model.rollout import sized
 from swarmlet.model.spec import Mode
 from swarmlet.model.steps import all_env, with_env
+from swarmlet.model.warning_classes import Harmless, Notice
 from swarmlet.model.workload import WorkloadSpec
 
 #: Further refusals of a commit that another change of the same workloads can cause.
@@ -66,7 +67,7 @@ class Staging:
         self.context, self.is_dry_run = context, is_dry_run
         self._staged = Context(context.services, context.access, reader=self, writer=self)
         self.records: dict[Key, Record | None] = {}
-        self.warnings: list[str] = []
+        self.warnings: list[Notice] = []
         self.sent: frozenset[str] = frozenset()
         self._steps: list[ObjectStep] = []
         self._secrets: dict[str, SetSecret] = {}
@@ -114,8 +115,10 @@ class Staging:
 
     def _warn_of_kept(self, name: str, users: list[str]) -> None:
         self.warnings.append(
-            f"the secret {name} stays in the cluster, as {', '.join(users[:5])} still has it:"
-            f"  stratoswarm secret rm {name}  removes it afterwards"
+            Harmless.KEEPS_MORE.note(
+                f"the secret {name} stays in the cluster, as {', '.join(users[:5])} still has it:"
+                f"  stratoswarm secret rm {name}  removes it afterwards"
+            )
         )
 
     async def _remove_certificates(self) -> None:

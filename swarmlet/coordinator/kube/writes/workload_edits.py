@@ -29,6 +29,7 @@ from swarmlet.model.network_spec import PodNetwork
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.redeploy_request import deployment_of
 from swarmlet.model.requests import DeployRequest
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -83,7 +84,11 @@ class WorkloadEdit:
             old, new = [await self._convert(touched(*pair)) for pair in ((before, after), (after, before))]
             is_deployed = await self._deploy(old, new, replicas)
             if not (is_deployed or is_restarted(before, after)):
-                staging.warnings.append(f"this changes nothing in the workload {self._key.name}: {_BY_FILE}")
+                staging.warnings.append(
+                    Harmless.NO_EFFECT.note(
+                        f"this changes nothing in the workload {self._key.name}: {_BY_FILE}"
+                    )
+                )
         for row in () if is_deployed else self._rows.values():
             if replicas not in {None, row.wanted}:
                 await staging.scale(row, spec.get("replicas", 1))
@@ -104,11 +109,13 @@ class WorkloadEdit:
             await self._deploy(old, new, None)
         if after is not None and service in new.uses:
             remarks = convert(service, {self._key: bare, service: after}, options).warnings
-            self._staging.warnings[:] = map(str, remarks)
+            self._staging.warnings[:] = (remark.notice for remark in remarks)
             is_internal = after["spec"].get("type") in {None, "ClusterIP"}
             if is_internal and not remarks and not any(map(_has_names, self._rows.values())):
                 reason = f"{self._key.name} is not in an app, or does not use its app's service names"
-                self._staging.warnings.append(f"the name {service.name} does not resolve: {reason}")
+                self._staging.warnings.append(
+                    Harmless.FAILS_OPENLY.note(f"the name {service.name} does not resolve: {reason}")
+                )
         return service in new.uses
 
     async def _deploy(self, old: Converted, new: Converted, replicas: int | None) -> bool:
@@ -119,7 +126,7 @@ class WorkloadEdit:
             )
         if not new.is_ready:
             raise invalid(self._key, [*new.refusals, *map(_missing, new.waits)])
-        self._staging.warnings += (str(remark) for remark in new.warnings if remark not in old.warnings)
+        self._staging.warnings += (remark.notice for remark in new.warnings if remark not in old.warnings)
         if (old.workloads, old.is_idle) == (new.workloads, new.is_idle):
             return False
         specs = _with_partners(self._staging.context.services.cluster, self._app, self._rows.values())

@@ -21,6 +21,7 @@ from swarmlet.manifests.compose.domains.traefik import is_enabled, traefik_route
 from swarmlet.manifests.deploy_file.domains import TRUTH, written_out
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.domain_validation import domain_faults, several_ports
+from swarmlet.manifests.losses import Loss
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.network_spec import Domain
 from swarmlet.model.spec import Mode, Network, Together
@@ -66,7 +67,7 @@ def implied_domains(
     containers: Mapping[str, Container],
     workloads: Mapping[str, Value],
     networks_of: Mapping[str, str],
-    lost: list[Fault],
+    lost: list[Loss],
 ) -> dict[str, tuple[Domain, ...]]:
     """Return the domains that labels and variables ask for, by service.
 
@@ -140,13 +141,13 @@ def _objection(requests: Mapping[str, SubmitRequest], service: str, domain: Doma
     return next(chain((fault.detail for fault in domain_faults(request)), beyond_limits), "")
 
 
-def _warning(route: Route) -> Fault:
+def _warning(route: Route) -> Loss:
     return Difference.NO_DOMAIN.at(route.where, f"{route.source}: {route.problem}")
 
 
 def _unread(
     containers: Mapping[str, Container], wanted: Collection[str], routes: Sequence[Route]
-) -> Iterator[Fault]:
+) -> Iterator[Loss]:
     """Yield a warning for each service whose labels for a proxy give no route, or one that is no HTTP."""
     routed, places = {route.service for route in routes}, {route.where.path for route in routes}
     for name, container in containers.items():

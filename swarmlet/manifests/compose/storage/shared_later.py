@@ -8,10 +8,12 @@ from typing import Final, NamedTuple
 from swarmlet.manifests.compose.storage.host_paths import is_of_system
 from swarmlet.manifests.compose.storage.mounts import Mount, Paths
 from swarmlet.manifests.document import Fault
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
 from swarmlet.model.volume_paths import is_shortened, name_of
 from swarmlet.model.volumes import FolderCopy
+from swarmlet.model.warning_classes import Harmless, Tolerated
 
 _KEEPS_VOLUME: Final = (
     "still uses its volume and the data in it, although a node now shares {paths}. To copy the data into "
@@ -47,7 +49,7 @@ class SharedLater(NamedTuple):
     """The copies that ``--use-shared`` makes, and the notices and faults without that option."""
 
     copies: tuple[FolderCopy, ...]
-    notices: list[Fault]
+    notices: list[Loss]
     faults: list[Fault]
 
 
@@ -76,7 +78,7 @@ def shared_later(
                 faults.append(mount.where.fault(why))
             copies += [copy] if copy else []
     notice = _KEEPS_VOLUME.format(paths=few(sorted(kept), 5))
-    notices = [kept[min(kept)].where.fault(notice)] if kept else []
+    notices = [classify(Harmless.AS_BEFORE, kept[min(kept)].where.fault(notice))] if kept else []
     if paths.uses_shared:
         notices, faults = [], unsure
     nested = _nested(mounts, names, paths, app, {copy.volume for copy in copies})
@@ -87,13 +89,16 @@ def shared_later(
 
 def _kept_by_others(
     mounts: Mapping[str, Sequence[Mount]], names: Mapping[str, str], paths: Paths, app: str
-) -> Iterator[Fault]:
+) -> Iterator[Loss]:
     """Warn about each shared folder for which another app still writes to a volume."""
     sources = {one.source: one for own in mounts.values() for one in own if one.is_path and not one.is_beside}
     for source, mount in sources.items():
         path = paths.whole(source)
         if paths.lent(app, path, names[source]) and (others := sorted(paths.apps_with_volume(path) - {app})):
-            yield mount.where.fault(_KEPT_BY_OTHERS.format(apps=few(others, 5), path=path))
+            yield classify(
+                Tolerated.OTHER_VOLUME,
+                mount.where.fault(_KEPT_BY_OTHERS.format(apps=few(others, 5), path=path)),
+            )
 
 
 def _moved(copy: FolderCopy, mount: Mount, before: Mapping[str, str]) -> list[Fault]:
@@ -121,12 +126,14 @@ def _nested(
     used |= {
         name_of(one) for _, mount in (of_paths if found else ()) for one in paths.spellings(mount.source)
     }
-    copies, notices, faults = list[FolderCopy](), list[Fault](), list[Fault]()
+    copies, notices, faults = list[FolderCopy](), list[Loss](), list[Fault]()
     for service, mount, owner, volume in (one for one in found if one[3].name not in used):
         folder = None if mount.is_beside else paths.lent(app, paths.whole(mount.source), names[mount.source])
         fields = {"volume": volume.name, "at": volume.path, "service": f"{app}/{service}"}
         if folder is None:
-            notices.append(mount.where.fault(_LACKS_NESTED.format(**fields)))
+            notices.append(
+                classify(Tolerated.OTHER_VOLUME, mount.where.fault(_LACKS_NESTED.format(**fields)))
+            )
             continue
         copies.append(FolderCopy(owner, volume.name, folder.name, folder.path))
         if not (paths.uses_shared and folder.path in paths.no_copy):

@@ -9,10 +9,12 @@ from typing import Final, NamedTuple
 from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.keys import is_external
 from swarmlet.manifests.compose.storage.mounts import Paths
-from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.document import Value
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.values import parts_of, text_of
 from swarmlet.model.names import few
 from swarmlet.model.volume_paths import name_of
+from swarmlet.model.warning_classes import Tolerated
 
 #: Most volumes that one notice names.
 _NAMED: Final = 5
@@ -26,7 +28,7 @@ class Consent(NamedTuple):
 
 
 def find_foreign(
-    volumes: Mapping[str, Value], paths: Paths, app: str, consent: Consent, lost: list[Fault]
+    volumes: Mapping[str, Value], paths: Paths, app: str, consent: Consent, lost: list[Loss]
 ) -> dict[str, dict[str, str]]:
     """Return the fields of each volume that the engine mounts from elsewhere, by its key in the file.
 
@@ -58,7 +60,7 @@ def find_foreign(
     return foreign
 
 
-def unshared(volumes: Iterable[Value], paths: Paths, app: str) -> Iterator[Fault]:
+def unshared(volumes: Iterable[Value], paths: Paths, app: str) -> Iterator[Loss]:
     """Yield one notice for the volumes whose fixed ``name`` another application may have too.
 
     The cluster does not know such names. One with the project's name in it is seldom meant for others.
@@ -72,9 +74,12 @@ def unshared(volumes: Iterable[Value], paths: Paths, app: str) -> Iterator[Fault
         if (ours := name_of(text_of(name))) in taken or (taken and _words(app) not in _words(ours))
     ]
     if meant:
-        yield meant[0].fault(
-            f"does not share {few([*map(text_of, meant)], _NAMED)} with other apps, because each app has "
-            "separate volumes. To share files, combine the services into one Compose file with  include"
+        yield classify(
+            Tolerated.OTHER_VOLUME,
+            meant[0].fault(
+                f"does not share {few([*map(text_of, meant)], _NAMED)} with other apps, because each app has "
+                "separate volumes. To share files, combine the services into one Compose file with  include"
+            ),
         )
 
 

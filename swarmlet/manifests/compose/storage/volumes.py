@@ -23,6 +23,7 @@ from swarmlet.manifests.compose.storage.top_volumes import Consent, find_foreign
 from swarmlet.manifests.compose.storage.volumes_from import with_volumes_from
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.files import PathKind
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.container_setup import ZONE_FILES
 from swarmlet.model.folder_listing import MOST_ENTRIES
@@ -31,6 +32,7 @@ from swarmlet.model.names import few, to_node_name
 from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.volume_paths import free_name, name_of, unique_name
 from swarmlet.model.volumes import FolderCopy
+from swarmlet.model.warning_classes import Harmless, Tolerated
 from swarmlet.model.workload import MOST_VOLUMES
 
 #: Endings of names that files have, and folders do not.
@@ -76,7 +78,6 @@ _IS_UNFOLLOWED: Final = (
 _IS_UNMOUNTED: Final = (
     "is copied without its file owners and permissions, and root can write to the copy: {why}"
 )
-_IS_COPIED: Final = "nocopy  is ignored: a new volume always starts with the image's files from that folder"
 _IS_NOT_SHARED: Final = (
     "is copied into a volume, so the app's changes do not reach the host folder {folder}. To change that, "
     "mount the folder instead of the file"
@@ -97,7 +98,7 @@ class Placed(NamedTuple):
     """
 
     workloads: dict[str, Value]
-    lost: list[Fault]
+    lost: list[Loss]
     faults: list[Fault]
     named: tuple[str, ...]
     spare: Mapping[Fault, bool]
@@ -124,7 +125,7 @@ def placed(
         name: [mount_of(entry) for entry in items_of(parts_of(fields).get("volumes"))]
         for name, fields in workloads.items()
     }
-    lost, faults = list[Fault](), list[Fault]()
+    lost, faults = list[Loss](), list[Fault]()
     mounts = with_volumes_from(workloads, mounts, lost, faults)
     paths = paths.with_named(name_of(one.source) for own in mounts.values() for one in own if not one.is_path)
     later = shared_later(mounts, _names(mounts, volumes, paths, app), paths, app)
@@ -214,7 +215,7 @@ class _Placing:
         self._plain = plain
         self.spare: dict[Fault, bool] = {}
         self._app = app
-        self.lost: list[Fault] = []
+        self.lost: list[Loss] = []
         self.faults: list[Fault] = []
         self.named: set[str] = set()
         self._mounts = mounts
@@ -272,12 +273,15 @@ class _Placing:
             content["files"] = configs._replace(content={**parts_of(content.get("files")), **files})
         return fields._replace(content=content)
 
-    def _moved(self, mount: Mount, service: str) -> Iterator[Fault]:
+    def _moved(self, mount: Mount, service: str) -> Iterator[Loss]:
         """Yield a notice if a path gets a volume from another target: a similar path may have made that."""
         before = self._paths.volumes_at(self._app, service) if mount.is_path else {}
         places = [at for at, volume in before.items() if volume == self._names[mount.source]]
         if places and from_root(mount.target) not in places:
-            yield mount.where.fault(f"now holds the data that {service} previously had at {places[0]}")
+            yield classify(
+                Tolerated.OTHER_VOLUME,
+                mount.where.fault(f"now holds the data that {service} previously had at {places[0]}"),
+            )
 
     def _copy(self, mount: Mount, workload: str, fields: Mapping[str, Value]) -> Value:
         """Return a file or folder that comes along with each start; with ``access`` nodes mount it."""
@@ -295,7 +299,9 @@ class _Placing:
             listing = None if inside else self._paths.listing(mount.source)
             if listing is None:
                 why = f"{inside[0]} is mounted inside the folder" if inside else _IS_UNLISTED
-                self.lost.append(mount.where.fault(_IS_UNMOUNTED.format(why=why)))
+                self.lost.append(
+                    classify(Tolerated.OTHER_VOLUME, mount.where.fault(_IS_UNMOUNTED.format(why=why)))
+                )
                 return copy
             parts["listing"] = _struct(mount.where, listing)
         return copy._replace(content=parts)
@@ -307,7 +313,9 @@ class _Placing:
             self._refuse(mount, f"this path cannot be mounted in place: {why}, or deploy without --in-place")
             return True
         if why:
-            self.lost.append(mount.where.fault(f"is copied instead of mounted in place: {why}"))
+            self.lost.append(
+                classify(Harmless.DETAIL, mount.where.fault(f"is copied instead of mounted in place: {why}"))
+            )
         return not why and not (is_missing and (_FILE_NAME.search(mount.source) or self._is_missed(mount)))
 
     def _lent(self, mount: Mount) -> LentPath | None:
@@ -332,7 +340,7 @@ class _Placing:
         """Return ``volume`` or ``file``; nothing when it is left out, or refused."""
         if not mount.is_path:
             if _is_not_copied(mount):
-                self.lost.append(mount.where.fault(_IS_COPIED))
+                self.lost.append(Difference.NO_COPY.at(mount.where))
             return "volume"
         if host_paths.is_of_system(mount.source):
             self._without_system(mount)
@@ -356,7 +364,7 @@ class _Placing:
     def _without_system(self, mount: Mount) -> None:
         """Leave out a path of the host system, or refuse it."""
         if why := host_paths.reason(mount.source, host_paths.LEFT_OUT):
-            self.lost.append(mount.where.fault(why))
+            self.lost.append(classify(Harmless.NO_EFFECT, mount.where.fault(why)))
         elif host_paths.holds_data(mount.source) and mount.source in self._written:
             volume = f"replace the entry with  NAME:{mount.target}"
             self._refuse(
@@ -380,7 +388,9 @@ class _Placing:
         if why and not mount.read_only:
             self.lost.append(Difference.PLAIN_FILE.at(mount.where, why))
         elif not (mount.read_only or mount.is_beside) and (around := self._paths.lent_around(mount.source)):
-            self.lost.append(mount.where.fault(_IS_NOT_SHARED.format(folder=around)))
+            self.lost.append(
+                classify(Tolerated.OTHER_VOLUME, mount.where.fault(_IS_NOT_SHARED.format(folder=around)))
+            )
         return "volume" if mount.source in self._written and not why else "file"
 
     def _is_missed(self, mount: Mount) -> bool:
@@ -410,7 +420,12 @@ class _Placing:
             return ""
         if kind is PathKind.FOLDER and (names := self._paths.left_out(path)):
             whole = self._paths.whole(path)
-            self.lost.append(mount.where.fault(_IS_PARTIAL.format(names=few(names, _NAMED), whole=whole)))
+            self.lost.append(
+                classify(
+                    Tolerated.OTHER_VOLUME,
+                    mount.where.fault(_IS_PARTIAL.format(names=few(names, _NAMED), whole=whole)),
+                )
+            )
         if kind is PathKind.FOLDER and not is_written:
             return "file"
         if kind is PathKind.MISSING and _FILE_NAME.search(path):
@@ -471,12 +486,12 @@ class _Placing:
     def _has_files_here(self, mount: Mount, path: str) -> bool:
         return self._paths.kind(mount.source) is PathKind.FOLDER and path not in _TEMPORARY
 
-    def notices(self) -> Iterator[Fault]:
+    def notices(self) -> Iterator[Loss]:
         """Yield one notice for all volumes that begin otherwise than their paths let expect."""
-        for told, alone, several in (
-            (self._missing, *_ARE_MISSING),
-            (self._unlent, *_ARE_UNLENT),
-            (self._unseen, *_ARE_UNSEEN),
+        for row, told, alone, several in (
+            (Harmless.AS_ORIGINAL, self._missing, *_ARE_MISSING),
+            (Tolerated.OTHER_VOLUME, self._unlent, *_ARE_UNLENT),
+            (Harmless.AS_BEFORE, self._unseen, *_ARE_UNSEEN),
         ):
             paths = [*dict.fromkeys(entry.path for entry in told)]
             if told:
@@ -484,9 +499,9 @@ class _Placing:
                 is_whole = not any(path.startswith("~") for path in paths)  # a pasted file has no home
                 share = _SHARE.format(command=share_command(*paths)) if is_whole else _SHARE_WHOLE
                 notice = text.format(paths=few(paths, _NAMED), share=share)
-                yield told[0].where.fault(notice)
+                yield classify(row, told[0].where.fault(notice))
 
-    def nested(self) -> Iterator[Fault]:
+    def nested(self) -> Iterator[Loss]:
         """Yield a notice for each folder that does not share its files with mounted folders inside it."""
         told: set[str] = set()
         for inner, outer in list_apart(self._folders, self._mounts, self._written):
@@ -527,7 +542,10 @@ class _Placing:
         target = f"{self._app}/{workload}:{mount.target}".lstrip("/")
         copy = shlex.join(["stratoswarm", "cp", f"{self._paths.whole(path)}/FILE", target])
         self.lost.append(
-            mount.where.fault(_IS_UNFOLLOWED.format(path=path, copy=copy, why=trouble or _IS_UNLISTED))
+            classify(
+                Tolerated.OTHER_VOLUME,
+                mount.where.fault(_IS_UNFOLLOWED.format(path=path, copy=copy, why=trouble or _IS_UNLISTED)),
+            )
         )
         return {} if self._has_begun(mount) else initial
 

@@ -9,8 +9,10 @@ from typing import Final
 
 from swarmlet.manifests.compose.storage.mounts import Mount
 from swarmlet.manifests.document import Fault, Value
+from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.names import to_node_name
+from swarmlet.model.warning_classes import Tolerated
 
 _DECLARED: Final = (
     "does not mount volumes that only the image of {other} declares: list their paths in that service's  "
@@ -21,7 +23,7 @@ _DECLARED: Final = (
 def with_volumes_from(
     workloads: Mapping[str, Value],
     mounts: Mapping[str, Sequence[Mount]],
-    lost: list[Fault],
+    lost: list[Loss],
     faults: list[Fault],
 ) -> dict[str, list[Mount]]:
     """Return the mounts of each service with those that it takes from others; its own go first at a path."""
@@ -56,7 +58,7 @@ def with_volumes_from(
             elif not every[other]:
                 faults.append(entry.fault(f"volumes_from {_DECLARED.format(other=other)}"))
             else:
-                lost.append(entry.fault(_DECLARED.format(other=other)))
+                lost.append(classify(Tolerated.OTHER_VOLUME, entry.fault(_DECLARED.format(other=other))))
                 taken |= {posixpath.normpath(one.target): _taken(one, entry, other) for one in every[other]}
         own = {posixpath.normpath(mount.target) for mount in every[name]}
         every[name] += (mount for path, mount in taken.items() if path not in own)

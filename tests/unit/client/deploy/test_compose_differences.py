@@ -7,10 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from swarmlet.manifests.compose.differences import Difference, Effect
+from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.service_keys import keys_of
 from swarmlet.model.container_setup import EngineVolume, Hook, JoinedNetwork
 from swarmlet.model.spec import HostAccess
+from swarmlet.model.warning_classes import Chosen
 from swarmlet.model.workload import privileges_of
 from tests.unit.client.deploy.test_compose_project import asked, folder, refused  # noqa: F401 - a fixture
 
@@ -66,6 +67,7 @@ REFUSED = {
     Difference.SHARE: ("volumes: [v:/v]", NFS, "driver_opts"),
     Difference.VOLUME_DRIVER: ("volumes: [v:/v]", "volumes: {v: {driver: rclone}}", "driver"),
     Difference.NESTED: ("volumes: [./a:/a, other:/a/b, ./a/b:/b]", "", "volumes"),
+    Difference.NO_COPY: ("volumes: ['v:/v:nocopy']", "volumes: {v: }", "volumes"),
     Difference.PLAIN_FILE: (
         "volumes: [./file:/f], deploy: {update_config: {order: start-first}}",
         "",
@@ -81,7 +83,7 @@ def test_a_difference_that_changes_the_app_needs_its_option(
     web, top, key = REFUSED[row]
     Path("file").write_text("text")
     write(web, top, db="")
-    assert row.effect is Effect.CHANGES
+    assert row.effect is Chosen.WITHOUT
     assert f"stratoswarm deploy --without {key}  " in refused()
     assert asked("--without", key).keys() == {"web", "db"}
     said = capsys.readouterr().err
@@ -96,7 +98,7 @@ def test_each_row_that_changes_the_app_is_tried() -> None:
         Difference.SOCKET_LABELS,
         Difference.HIDDEN_BY_SHARE,
     }
-    changing = {row for row in Difference if row.effect is Effect.CHANGES}
+    changing = {row for row in Difference if row.effect is Chosen.WITHOUT}
     assert changing == REFUSED.keys() | elsewhere
     assert all(map(keys_of, changing))
 

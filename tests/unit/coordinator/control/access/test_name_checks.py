@@ -248,6 +248,9 @@ async def test_an_application_is_theirs_while_nothing_of_it_is_hidden(tmp_path) 
         admin, parts = await one.far.token("root2", Granted.ADMIN), one.far.parts
         assert (await _deploy(one, one.token, "shop", {}))[0] == 200
         status, text = await _deploy(one, admin, "shop", {"name": "store"})
+        assert (status, "shop belongs to the restricted user ana" in text) == (400, True), text
+        assert (await _deploy(one, admin, "shop", {}, {"name": "store"}))[0] == 200
+        status, text = await _deploy(one, admin, "shop", {"name": "store"})
         assert (status, "mine, which belongs to the restricted user ana" in text) == (200, True), text
         # Her workload may change there, but enters no network and gets no company.
         assert (await _deploy(one, one.token, "shop", {"command": ["id"]}))[0] == 200

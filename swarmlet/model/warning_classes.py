@@ -1,0 +1,79 @@
+"""The table of warnings: each has a row, and the row's class says what it means for data, access and results.
+
+A reporter, a job and a view take only a ``Notice``, and only a row makes one. A difference that changes data,
+access or results therefore needs a row of ``Chosen``, which refuses unless the user has passed its option.
+"""
+
+from __future__ import annotations
+
+import enum
+from typing import NewType, TypeAlias
+
+from swarmlet.errors import usage_error
+
+#: A warning that has a row in the table.
+Notice = NewType("Notice", str)
+
+
+@enum.unique
+class Harmless(enum.Enum):
+    """Warnings that may end with exit code 0, each with the reason."""
+
+    AS_ORIGINAL = "Docker, Compose or Kubernetes does the same"
+    AS_WRITTEN = "the file or command asks for exactly this"
+    AS_BEFORE = "a deployed app stays as it is"
+    NO_EFFECT = "a setting or option has nothing to apply to"
+    DETAIL = "only timing, placement, limits, names in listings or the form of the output differ"
+    FAILS_OPENLY = "something is missing or unreachable, and whoever needs it gets an error"
+    KEEPS_MORE = "data is kept that might have been deleted"
+    STATE = "it reports what is going on, and the command's exit code follows the outcome"
+    ADVICE = "it points to a likely mistake of the user's, or to a next step"
+
+    def note(self, text: str) -> Notice:
+        """Return a warning of this row."""
+        return Notice(text)
+
+
+@enum.unique
+class Chosen(enum.Enum):
+    """Warnings about other data, access or results, each with the option that accepts them."""
+
+    WITHOUT = "--without"
+    SPREAD = "x-together: false"
+    SOME_VOLUMES = "--only"
+    ONE_NODE = "--to"
+
+    def note(self, text: str, *, is_chosen: bool) -> Notice:
+        """Return a warning of this row.
+
+        Raises:
+            SwarmletError: ``SWL-400``: the user has not passed the row's option.
+        """
+        if not is_chosen:
+            raise usage_error(text, f"to accept this, use  {self.value}")
+        return Notice(text)
+
+
+@enum.unique
+class Tolerated(enum.Enum):
+    """The known exceptions: other data, access or results that still end with exit code 0. Add none."""
+
+    CAPABILITIES = "containers have other capabilities than under Docker or Kubernetes"
+    HOST_FOLDERS = "host folders are not backed up or moved, and do not tie an app to its node"
+    OTHER_VOLUME = "a mount has other files than its path suggests, and those stay where they are"
+    PARTIAL_BACKUP = "a backup lacks something, or a schedule makes none"
+    INEXACT_RESTORE = "a restore or copy lacks something, or changes more than the app's volumes"
+    OTHER_IMAGE = "a workload runs another image than its name means"
+    NO_ORDER = "services start without their order: spread over nodes, or as hooks of a Helm chart"
+    PYTHON_PACKAGES = "nodes get other packages or files than the client has"
+    PYTHON_STATE = "a function sees other state on a node than in the client"
+    POD_IDENTITY = "a pod has another name, address, group or file mode than under Kubernetes"
+
+    def note(self, text: str) -> Notice:
+        """Return a warning of this row."""
+        return Notice(text)
+
+
+#: The rows that need no option.
+Unasked: TypeAlias = Harmless | Tolerated
+Row: TypeAlias = Unasked | Chosen
