@@ -24,18 +24,18 @@ def page(text: str) -> str:
         "`deploy` refuses each of the following, because it changes the app's data, access or results.",
         "The error prints the `--without` option that accepts the difference:",
         "",
-        *_table(row for row in Difference if row.effect is Chosen.WITHOUT),
+        *_table("With `--without`, it", (row for row in Difference if row.effect is Chosen.WITHOUT)),
         "",
         "`deploy` warns once about each of the following, and names the first line that it affects:",
         "",
-        *_table(row for row in Difference if row.effect is not Chosen.WITHOUT),
+        *_table("In Swarmlet, it", (row for row in Difference if row.effect is not Chosen.WITHOUT)),
     ]
     return before + _HEAD + "\n".join(lines) + "\n" + "".join(rest.partition("\n## ")[1:])
 
 
-def _table(rows: Iterable[Difference]) -> list[str]:
+def _table(head: str, rows: Iterable[Difference]) -> list[str]:
     lines = (f"| {_written(row)} | {_marked(row.text)} |" for row in rows if keys_of(row))
-    return ["| In the file | In Swarmlet, it |", "|---|---|", *lines]
+    return [f"| In the file | {head} |", "|---|---|", *lines]
 
 
 def _item(text: str) -> str:

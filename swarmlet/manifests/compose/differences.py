@@ -213,8 +213,8 @@ class Difference(enum.Enum):
     # ---- data
 
     EXTERNAL_VOLUME = _CHANGES, "volumes.external", "without --privileged", (
-        "starts as an empty volume. To copy its data from Docker Compose, deploy with  --adopt;  to mount "
-        "the node's volume of that name, deploy with  --privileged"
+        "starts as an empty volume. To copy its data from Docker Compose, deploy with  --adopt  or, to mount "
+        "the node's volume of that name, with  --privileged"
     )
     SHARE = _CHANGES, "volumes.driver_opts", "with a network share, without --privileged", (
         "becomes a local volume without the files of {}. To mount those, deploy with  --privileged"

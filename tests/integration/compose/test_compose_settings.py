@@ -252,8 +252,9 @@ def list_reached(app: App, containers: dict[str, str], outside: str) -> dict[str
 
 def test_networks_separate_services_as_written(app: App) -> None:
     app.write(JOINED, networks=NETWORKS)
-    assert "ignored" not in app.deploy()
+    # Podman cannot remove the network namespaces that it made before the first  ip netns add.
     with serve_outside(app.folder) as outside:
+        assert "ignored" not in app.deploy()
         first = app.running()
         assert list_reached(app, first, outside) == REACHED
         app.world.stratoswarm_ok("restart", "--app", app.name, timeout_s=90)
