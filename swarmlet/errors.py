@@ -1309,7 +1309,7 @@ class Code:
     )
     COMPOSE_HAS_DATA: Final = _entry(
         "SWL-660", UsageError, Exit.USAGE,
-        "Docker Compose has {data} for {app} on this machine, but this deployment would start {how}",
+        "{app} has {data} in Docker Compose on this machine, but this deployment would start {how}",
         NOTHING, "to bring that data into the cluster, {adopt}  or, to start {how}, add  --no-adopt",
     )
     # ---- 7xx admin and local API

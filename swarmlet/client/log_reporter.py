@@ -6,7 +6,7 @@ import contextvars
 import logging
 import sys
 
-from swarmlet.model.warning_classes import Notice
+from swarmlet.model.warning_classes import WarningText
 
 logger = logging.getLogger("swarmlet.client")
 
@@ -18,7 +18,7 @@ class LogReporter:
         """Log progress or advice."""
         logger.info(text)
 
-    def warn(self, text: Notice) -> None:
+    def warn(self, text: WarningText) -> None:
         """Log a warning; in a notebook, under the cell that runs now."""
         if "ipykernel" in sys.modules:  # the context of a background task names the cell that started it
             contextvars.Context().run(logger.warning, text)

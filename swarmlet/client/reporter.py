@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from swarmlet.model.warning_classes import Notice
+from swarmlet.model.warning_classes import WarningText
 
 
 class Reporter(Protocol):
@@ -14,6 +14,6 @@ class Reporter(Protocol):
         """Take progress or advice."""
         ...
 
-    def warn(self, text: Notice) -> None:
+    def warn(self, text: WarningText) -> None:
         """Take a warning."""
         ...

@@ -30,7 +30,7 @@ from swarmlet.model.backups import (
 from swarmlet.model.deployment_view import ChangeView
 from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.spec import File
-from swarmlet.model.warning_classes import Notice
+from swarmlet.model.warning_classes import WarningText
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.transfer import restore as operation
 from swarmlet.transfer.archive import Archive, check_archive
@@ -150,7 +150,7 @@ class _Target:
     def say(self, text: str) -> None:
         self.reporter.say(text)
 
-    def warn(self, text: Notice) -> None:
+    def warn(self, text: WarningText) -> None:
         self.reporter.warn(text)
 
     def in_place(self, deployment: DeployRequest) -> DeployRequest:

@@ -13,7 +13,7 @@ from swarmlet.manifests.document import Fault
 from swarmlet.manifests.uploads import UploadList
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.volumes import FolderCopy
-from swarmlet.model.warning_classes import Notice
+from swarmlet.model.warning_classes import WarningText
 
 if TYPE_CHECKING:
     from swarmlet.manifests.compose.project import Project
@@ -73,7 +73,7 @@ class Bundle(NamedTuple):
     secrets: Mapping[str, bytes] = MappingProxyType({})
     builds: Mapping[str, Build] = MappingProxyType({})
     requirements: Mapping[str, Needed] = MappingProxyType({})
-    warnings: Sequence[Notice] = ()
+    warnings: Sequence[WarningText] = ()
     faults: Sequence[Fault] = ()
     is_too_large: bool = False
     droppable: Droppable = Droppable()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from swarmlet.manifests.document import Fault
-from swarmlet.model.warning_classes import Chosen, Notice, Row
+from swarmlet.model.warning_classes import Chosen, Row, WarningText
 
 
 class Loss(Fault):
@@ -16,7 +16,7 @@ class Loss(Fault):
         """Return the same notice about another path."""
         return classify(self.row, Fault(self.line, path, self.text), self.key)
 
-    def spell_out(self, name: str, separator: str, *, is_chosen: bool) -> Notice:
+    def spell_out(self, name: str, separator: str, *, is_chosen: bool) -> WarningText:
         """Return the warning with its place in the file ``name``.
 
         Raises:

@@ -21,7 +21,7 @@ from swarmlet.manifests.variables import raw_variables
 from swarmlet.model.names import few
 from swarmlet.model.pasted_file import FaultView, PastedFile, TranslationView
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
+from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
 
 _MOST_FAULTS: Final = 50
 _NO_NAME: Final = "the app needs a name: enter one, or add  name:  at the top of the file"
@@ -92,12 +92,12 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     )
 
 
-def _with_lines(warnings: Iterable[Notice]) -> list[Notice]:
+def _with_lines(warnings: Iterable[WarningText]) -> list[WarningText]:
     """Return warnings with ``line 3`` for their place, since a pasted file has no name."""
-    return [Notice(warning.replace("line:", "line ", 1)) for warning in warnings]
+    return [WarningText(warning.replace("line:", "line ", 1)) for warning in warnings]
 
 
-def _beside_others(compose: str, request: DeployRequest, facts: Facts) -> Iterator[Notice]:
+def _beside_others(compose: str, request: DeployRequest, facts: Facts) -> Iterator[WarningText]:
     """Yield where a ``docker run`` meets what is deployed otherwise than it would under Docker."""
     specs = [item.spec for item in facts.all_workloads]
     if "container_name" not in compose and any(spec.app == request.app for spec in specs):

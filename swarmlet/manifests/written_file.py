@@ -28,6 +28,8 @@ def deploy_file_of(spec: WorkloadSpec) -> str | None:
         mode=spec.mode or (Mode.BATCH if ends_by_itself(spec) else Mode.SERVICE),
         pushed=None,
         pulled=UNSET,
+        guarded=UNSET,
+        restricted=UNSET,
         secrets=tuple(Secret(secret.name) for secret in spec.secrets),
         schedule=spec.schedule and Schedule(spec.schedule.at, spec.schedule.timezone, spec.schedule.overlap),
     )
@@ -62,7 +64,7 @@ def _written(value: Any, usual: Any = None) -> Any:
         given, default = getattr(value, field.name), getattr(usual, field.name, field.default)
         if given != default and given is not UNSET:
             ending = next((ending for ending in _UNITS if field.name.endswith(ending)), "")
-            fields[field.name.removesuffix(ending)] = (
+            fields[field.encode_name.removesuffix(ending)] = (
                 _with_unit(given, ending) if ending else _written(given, default)
             )
     return fields
@@ -87,4 +89,4 @@ def _is_read_as(text: str, spec: WorkloadSpec) -> bool:
     if faults or invalid:
         return False
     again = read.workloads[0].spec(spec.name, spec.app)
-    return replace(again, service=spec.service) == spec
+    return replace(again, service=spec.service, guarded=UNSET) == spec

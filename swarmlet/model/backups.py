@@ -16,7 +16,7 @@ from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest, Name
 from swarmlet.model.responses import View
 from swarmlet.model.spec import Called, limits
-from swarmlet.model.warning_classes import Notice
+from swarmlet.model.warning_classes import WarningText
 from swarmlet.model.workload import MOST_REPLICAS
 
 #: The name of a backup: that of its application, and its time.
@@ -35,7 +35,7 @@ class BackupPlan(View, frozen=True, kw_only=True):
     name: str
     sources: tuple[str, ...]
     now_ms: int
-    warnings: tuple[Notice, ...] = ()
+    warnings: tuple[WarningText, ...] = ()
     backed_up: tuple[str, ...] | None = None
     images: dict[str, str] = msgspec.field(default_factory=dict)
 
@@ -212,7 +212,7 @@ class RestorePlan(View, frozen=True, kw_only=True):
     name: str
     nodes: dict[str, str]
     notes: tuple[str, ...] = ()
-    warnings: tuple[Notice, ...] = ()
+    warnings: tuple[WarningText, ...] = ()
 
 
 class TransferView(msgspec.Struct, frozen=True, kw_only=True):
@@ -232,7 +232,7 @@ class TransferView(msgspec.Struct, frozen=True, kw_only=True):
     code: str = ""
     fields: dict[str, str] = {}
     changes: tuple[ChangeView, ...] = ()
-    warnings: tuple[Notice, ...] = ()
+    warnings: tuple[WarningText, ...] = ()
     notes: tuple[str, ...] = ()
     done: int = 0
     size: int = 0

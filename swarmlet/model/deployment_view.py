@@ -6,8 +6,9 @@ import enum
 
 import msgspec
 
+from swarmlet.model.pulls import Finding
 from swarmlet.model.responses import View
-from swarmlet.model.warning_classes import Notice
+from swarmlet.model.warning_classes import WarningText
 
 
 class Change(enum.StrEnum):
@@ -90,4 +91,25 @@ class DeploymentView(View, frozen=True, kw_only=True):
     app: str
     items: tuple[ChangeView, ...]
     dry_run: bool = False
-    warnings: tuple[Notice, ...] = ()
+    warnings: tuple[WarningText, ...] = ()
+
+
+class Arriving(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """An image that a node is fetching, with the bytes that have arrived and those that are known so far."""
+
+    image: str
+    node: str
+    done: int = 0
+    total: int = 0
+
+
+class FetchLine(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """One line of ``POST /v1/deployments/images``; the last one has ``found``.
+
+    ``missing`` has the workloads that will wait for their images, because no registry answers.
+    """
+
+    arriving: tuple[Arriving, ...] = ()
+    warnings: tuple[WarningText, ...] = ()
+    found: tuple[Finding, ...] | None = None
+    missing: tuple[str, ...] = ()

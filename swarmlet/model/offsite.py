@@ -10,7 +10,7 @@ import msgspec
 from swarmlet.model.requests import Name
 from swarmlet.model.responses import View
 from swarmlet.model.spec import Called, Text, Variable, limits
-from swarmlet.model.warning_classes import Notice
+from swarmlet.model.warning_classes import WarningText
 from swarmlet.model.workload import WorkloadSpec
 
 #: The application that makes the copies.
@@ -101,7 +101,7 @@ class OffsiteView(View, frozen=True, kw_only=True):
     failure: str = ""
     added: int | None = None
     checked_ms: int | None = None
-    warnings: tuple[Notice, ...] = ()
+    warnings: tuple[WarningText, ...] = ()
 
 
 def without_password(repository: str) -> str:

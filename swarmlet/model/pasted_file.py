@@ -9,7 +9,7 @@ from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.requests import DeployRequest, Name
 from swarmlet.model.responses import View
 from swarmlet.model.spec import Called, PathFromRoot, PortNumber, limits
-from swarmlet.model.warning_classes import Notice
+from swarmlet.model.warning_classes import WarningText
 
 #: Most bytes of a text that the cluster saves, with its variables.
 LONGEST_KEPT: Final = 256 * 1024
@@ -81,7 +81,7 @@ class TranslationView(View, frozen=True, kw_only=True):
     request: DeployRequest | None = None
     namespaces: tuple[ObjectsRequest, ...] = ()
     faults: tuple[FaultView, ...] = ()
-    warnings: tuple[Notice, ...] = ()
+    warnings: tuple[WarningText, ...] = ()
     compose: str = ""
     secrets: dict[str, bytes] = msgspec.field(default_factory=dict)
     contents: dict[str, bytes] = msgspec.field(default_factory=dict)

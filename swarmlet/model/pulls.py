@@ -6,7 +6,6 @@ from typing import Annotated, Final
 import msgspec
 
 from swarmlet.model.spec import limits
-from swarmlet.model.warning_classes import Notice
 
 #: When a deployment asks the registry, in the words of Compose's ``pull_policy``.
 PULL: Final = r"\A(always|never|daily|weekly|every_([0-9]{1,6}[wdhms]){1,5})\Z"
@@ -65,24 +64,3 @@ class Finding(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     digest: _Digest
     is_new: bool = False
     before: _Digest = ""
-
-
-class Arriving(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """An image that a node is fetching, with the bytes that have arrived and those that are known so far."""
-
-    image: str
-    node: str
-    done: int = 0
-    total: int = 0
-
-
-class FetchLine(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """One line of ``POST /v1/deployments/images``; the last one has ``found``.
-
-    ``missing`` has the workloads that will wait for their images, because no registry answers.
-    """
-
-    arriving: tuple[Arriving, ...] = ()
-    warnings: tuple[Notice, ...] = ()
-    found: tuple[Finding, ...] | None = None
-    missing: tuple[str, ...] = ()

@@ -1,7 +1,7 @@
 """The table of warnings: each has a row, and the row's class says what it means for data, access and results.
 
-A reporter, a job and a view take only a ``Notice``, and only a row makes one. A difference that changes data,
-access or results therefore needs a row of ``Chosen``, which refuses unless the user has passed its option.
+A reporter, a job and a view take only a ``WarningText``, and only a row makes one. A difference that
+changes data, access or results needs a row of ``Chosen``, which refuses unless the user passed its option.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import NewType, TypeAlias
 from swarmlet.errors import usage_error
 
 #: A warning that has a row in the table.
-Notice = NewType("Notice", str)
+WarningText = NewType("WarningText", str)
 
 
 @enum.unique
@@ -29,9 +29,9 @@ class Harmless(enum.Enum):
     STATE = "it reports what is going on, and the command's exit code follows the outcome"
     ADVICE = "it points to a likely mistake of the user's, or to a next step"
 
-    def note(self, text: str) -> Notice:
+    def note(self, text: str) -> WarningText:
         """Return a warning of this row."""
-        return Notice(text)
+        return WarningText(text)
 
 
 @enum.unique
@@ -43,7 +43,7 @@ class Chosen(enum.Enum):
     SOME_VOLUMES = "--only"
     ONE_NODE = "--to"
 
-    def note(self, text: str, *, is_chosen: bool) -> Notice:
+    def note(self, text: str, *, is_chosen: bool) -> WarningText:
         """Return a warning of this row.
 
         Raises:
@@ -51,7 +51,7 @@ class Chosen(enum.Enum):
         """
         if not is_chosen:
             raise usage_error(text, f"to accept this, use  {self.value}")
-        return Notice(text)
+        return WarningText(text)
 
 
 @enum.unique
@@ -69,9 +69,9 @@ class Tolerated(enum.Enum):
     PYTHON_STATE = "a function sees other state on a node than in the client"
     POD_IDENTITY = "a pod has another name, address, group or file mode than under Kubernetes"
 
-    def note(self, text: str) -> Notice:
+    def note(self, text: str) -> WarningText:
         """Return a warning of this row."""
-        return Notice(text)
+        return WarningText(text)
 
 
 #: The rows that need no option.

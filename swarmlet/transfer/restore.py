@@ -22,7 +22,7 @@ from swarmlet.model.names import few
 from swarmlet.model.redeploy_request import differences_of_copy, unpublished
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.sizes import amount
-from swarmlet.model.warning_classes import Chosen, Harmless, Notice, Tolerated
+from swarmlet.model.warning_classes import Chosen, Harmless, Tolerated, WarningText
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.tokens.durations import instant
 from swarmlet.transfer import restore_choices
@@ -37,7 +37,7 @@ class Target(Protocol):
     def say(self, text: str) -> None:
         """Tell the user what will happen."""
 
-    def warn(self, text: Notice) -> None:
+    def warn(self, text: WarningText) -> None:
         """Warn the user."""
 
     def in_place(self, deployment: DeployRequest) -> DeployRequest:

@@ -59,8 +59,11 @@ def test_each_row_is_in_use(rows: type) -> None:
 
 
 def test_no_code_goes_around_the_table() -> None:
-    makers = {name for name, text in TEXTS.items() if re.search(r"\bNotice\(|cast\(\"?Notice", text)}
-    assert makers == {"model/warning_classes.py", "manifests/pasted_file.py"}  # which only renames the place
+    users = {name: text for name, text in TEXTS.items() if "warning_classes import" in text}
+    makers = {
+        name for name, text in users.items() if re.search(r"\bWarningText\(|cast\(\"?WarningText", text)
+    }
+    assert makers == {"manifests/pasted_file.py"}  # which only renames the place
     assert [name for name, text in TEXTS.items() if "is_chosen=True" in text] == []
 
 

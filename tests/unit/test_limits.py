@@ -25,6 +25,7 @@ from swarmlet.coordinator.api import live, server
 from swarmlet.coordinator.control import watches
 from swarmlet.coordinator.kube.protocol import patches
 from swarmlet.coordinator.kube.writes import bodies, delayed_start
+from swarmlet.coordinator.nodes import relay
 from swarmlet.coordinator.store import receivers
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests import body, budget, document, shell_words
@@ -74,6 +75,8 @@ ROWS = {
     "Errors that Swarmlet collects": budget.MOST_FAULTS,
     "Open watches (streaming requests) per user": watches.MOST_OF_ONE,
     "Open watches of all users": watches.MOST_OF_ALL,
+    "Streams from one node that follow": relay.MOST_FOLLOWERS,
+    "Other open requests to one node": relay.MOST_STREAMS,
     "Topics that one dashboard page": live.MOST,
     "Receivers of": receivers.MOST_RECEIVERS,
     "Size of all tar headers": tar_limits.MOST_HEADER_BYTES,

@@ -21,7 +21,7 @@ from swarmlet.manifests.document import MOST_BYTES
 from swarmlet.manifests.files import Files
 from swarmlet.manifests.kubernetes.detection import any_manifest, is_manifest
 from swarmlet.model.names import few
-from swarmlet.model.warning_classes import Harmless, Notice
+from swarmlet.model.warning_classes import Harmless, WarningText
 
 _ENDINGS: Final = frozenset({".yaml", ".yml", ".json"})
 #: The files by which a folder is the source of manifests, with the command that makes them.
@@ -45,7 +45,7 @@ class Given:
             self.names = [os.fspath(name) for name in ([files] if isinstance(files, str) else files)]
 
     def files(
-        self, environment: Mapping[str, str], warn: Callable[[Notice], None], *, in_use: bool = False
+        self, environment: Mapping[str, str], warn: Callable[[WarningText], None], *, in_use: bool = False
     ) -> tuple[Files, Uploads]:
         """Return the files that the names mean, and what keeps those that the loader measures.
 
@@ -124,7 +124,7 @@ def _manifests(
     names: Sequence[str],
     environment: Mapping[str, str],
     read: Callable[[str], bytes],
-    warn: Callable[[Notice], None],
+    warn: Callable[[WarningText], None],
 ) -> dict[str, bytes]:
     """Return the contents of manifests by the names of their files; nothing if ``names`` mean other files.
 
@@ -154,7 +154,7 @@ def _manifests(
 
 
 def _in_folder(
-    folder: Path, read: Callable[[str], bytes], warn: Callable[[Notice], None]
+    folder: Path, read: Callable[[str], bytes], warn: Callable[[WarningText], None]
 ) -> dict[str, bytes]:
     paths = sorted(path for path in folder.glob("*") if path.is_file())
     for path in paths:

@@ -16,7 +16,8 @@ from swarmlet.client.reporter import Reporter
 from swarmlet.client.transport import riding
 from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model import cron
-from swarmlet.model.pulls import Arriving, FetchLine, Finding
+from swarmlet.model.deployment_view import Arriving, FetchLine
+from swarmlet.model.pulls import Finding
 from swarmlet.model.requests import DeployRequest
 from swarmlet.system import portable
 

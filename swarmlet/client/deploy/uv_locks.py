@@ -14,7 +14,7 @@ from swarmlet.client.deploy import pip
 from swarmlet.client.deploy.wheel_files import normal_name
 from swarmlet.errors import Code, error
 from swarmlet.manifests.deploy_file.requirements import Locked, Script
-from swarmlet.model.warning_classes import Notice, Tolerated
+from swarmlet.model.warning_classes import Tolerated, WarningText
 
 #: The client is no package for nodes: where a module imports it, it travels as an own module.
 _EXPORT: Final = ("export", "--format=pylock.toml", "--no-header", "--prune=swarmlet")
@@ -26,7 +26,7 @@ _SOURCES: Final = frozenset({"extra-index-url", "find-links", "index", "index-ur
 
 
 def of_project(
-    folder: Path, imported: Collection[str], warn: Callable[[Notice], None]
+    folder: Path, imported: Collection[str], warn: Callable[[WarningText], None]
 ) -> tuple[Locked, ...] | None:
     """Return the packages of the nearest ``uv.lock`` in or above a folder; ``None`` without one.
 
@@ -53,7 +53,7 @@ def of_project(
     return _export(uv, options, folder, lock)
 
 
-def of_script(script: Script, folder: Path, warn: Callable[[Notice], None]) -> tuple[Locked, ...] | None:
+def of_script(script: Script, folder: Path, warn: Callable[[WarningText], None]) -> tuple[Locked, ...] | None:
     """Return the packages of a script that has a lock, or settings for uv; else ``None``.
 
     Raises:

@@ -14,7 +14,7 @@ from swarmlet.client.folder_archive import FolderEntry
 from swarmlet.client.uploads import Local, from_bytes, from_entries, look
 from swarmlet.errors import Code, error
 from swarmlet.model.names import few
-from swarmlet.model.warning_classes import Notice, Tolerated
+from swarmlet.model.warning_classes import Tolerated, WarningText
 
 #: Bytes of a package above which its largest files are named, and above which it is refused.
 _LARGE, _MOST = 20 * 10**6, 10**9
@@ -25,7 +25,7 @@ _COMPILED: Final = (".so", ".pyd", ".dylib")
 _BY_PRODUCTS: Final = (".pyc", ".log", ".bak", ".orig", "~")
 
 
-def packed(modules: Mapping[str, Sequence[Path]], warn: Callable[[Notice], None]) -> list[Local]:
+def packed(modules: Mapping[str, Sequence[Path]], warn: Callable[[WarningText], None]) -> list[Local]:
     """Return top-level modules and packages under their names; packages without what git ignores.
 
     Raises:
@@ -45,7 +45,7 @@ def described(descriptions: Mapping[str, str]) -> list[Local]:
     return [from_bytes(text.encode(), path) for path, text in sorted(descriptions.items())]
 
 
-def _merged(paths: Sequence[Path], target: str, warn: Callable[[Notice], None]) -> Iterator[Local]:
+def _merged(paths: Sequence[Path], target: str, warn: Callable[[WarningText], None]) -> Iterator[Local]:
     """Yield the folders of a namespace package as one; as for an import, the first one with a name counts."""
     regular = [path for path in paths if not path.is_dir() or (path / "__init__.py").exists()]
     if regular or len(paths) == 1:
@@ -63,7 +63,7 @@ def _is_shown(name: str) -> bool:
     return name[0] != "." and name not in folder_archive.LEFT_OUT
 
 
-def _package(folder: Path, target: str, warn: Callable[[Notice], None]) -> Local:
+def _package(folder: Path, target: str, warn: Callable[[WarningText], None]) -> Local:
     files = _files(folder, warn)
     if compiled := [file for file in files if file.path.endswith(_COMPILED)]:
         files = [file for file in files if not file.path.endswith(_COMPILED)]
@@ -89,7 +89,7 @@ def _package(folder: Path, target: str, warn: Callable[[Notice], None]) -> Local
     return from_entries(folder, sorted([*files, *(FolderEntry(path, 0o40755) for path in parents)]), target)
 
 
-def _files(folder: Path, warn: Callable[[Notice], None]) -> list[FolderEntry]:
+def _files(folder: Path, warn: Callable[[WarningText], None]) -> list[FolderEntry]:
     """Return the files of a package that are neither hidden nor ignored; ignored modules still count."""
     found = []
     for parent, folders, names in os.walk(folder, followlinks=True):

@@ -16,7 +16,7 @@ from swarmlet.client.environment import installed, package_cache
 from swarmlet.client.environment.installed_files import Files
 from swarmlet.client.uploads import Uploads
 from swarmlet.model.interpreter import Interpreter
-from swarmlet.model.warning_classes import Notice, Tolerated
+from swarmlet.model.warning_classes import Tolerated, WarningText
 
 #: The local part of a version that only names the hardware of a build, as PyTorch's do.
 _HARDWARE: Final = re.compile(r"\+(cpu|cu\d+|rocm|xpu)")
@@ -37,7 +37,7 @@ class OwnPackages:
     def __init__(self, uploads: Uploads) -> None:
         self._uploads = uploads
         #: Where nodes get another build than the installed one.
-        self.warnings: list[Notice] = []
+        self.warnings: list[WarningText] = []
         self._files: dict[str, Files | None] = {}
         self._verdicts: dict[str, bool] = {}
 

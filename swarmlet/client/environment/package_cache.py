@@ -16,7 +16,7 @@ import msgspec
 
 from swarmlet.client.api import Api
 from swarmlet.model.digest import sha256_hex
-from swarmlet.model.warning_classes import Notice
+from swarmlet.model.warning_classes import WarningText
 from swarmlet.model.workload_requests import PackagesRequest
 from swarmlet.system import portable
 
@@ -29,7 +29,7 @@ class Choice(msgspec.Struct, frozen=True):
 
     bundles: tuple[PackagesRequest, ...]
     modules: frozenset[str]
-    warnings: tuple[Notice, ...] = ()
+    warnings: tuple[WarningText, ...] = ()
 
 
 def key_of(*inputs: object) -> str:

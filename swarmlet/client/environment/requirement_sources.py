@@ -12,7 +12,7 @@ from swarmlet.client.deploy.wheel_files import normal_name
 from swarmlet.errors import usage_error
 from swarmlet.manifests.deploy_file.requirements import Locked, Requirements, requirements_of
 from swarmlet.manifests.deploy_file.script_metadata import MOST_SCRIPT_BYTES, metadata
-from swarmlet.model.warning_classes import Notice, Tolerated
+from swarmlet.model.warning_classes import Tolerated, WarningText
 
 #: The client is no package for nodes: where a module imports it, it travels as an own module.
 _CLIENT: Final = re.compile(r"swarmlet(?![\w.-])", re.IGNORECASE)
@@ -30,7 +30,7 @@ def chosen(
     given: Sequence[str] | None,
     script: Path | None,
     modules: Collection[str],
-    warn: Callable[[Notice], None],
+    warn: Callable[[WarningText], None],
     missing: Collection[str] = (),
 ) -> Source:
     """Return the first source that names packages, pinned to the installed versions where these fit.
@@ -60,7 +60,7 @@ def chosen(
 
 
 def without_block(
-    folder: Path, modules: Collection[str], warn: Callable[[Notice], None], missing: Collection[str]
+    folder: Path, modules: Collection[str], warn: Callable[[WarningText], None], missing: Collection[str]
 ) -> Source:
     """Return the packages of a program in ``folder`` that names none itself; else as :func:`chosen`."""
     locked = uv_locks.of_project(folder, missing, warn)
@@ -76,7 +76,7 @@ def has_block(script: Path) -> bool:
 
 
 def _with_imported(
-    locked: tuple[Locked, ...], origin: str, modules: Collection[str], warn: Callable[[Notice], None]
+    locked: tuple[Locked, ...], origin: str, modules: Collection[str], warn: Callable[[WarningText], None]
 ) -> Source:
     """Return the packages of a lock, and the installed ones that the code imports and the lock lacks."""
     lines = tuple(one.line for one in locked)
@@ -107,7 +107,7 @@ def _pinned(requirements: Sequence[str]) -> tuple[str, ...]:
     return tuple(installed.pinned(others))
 
 
-def _of_block(script: Path, warn: Callable[[Notice], None]) -> Requirements | None:
+def _of_block(script: Path, warn: Callable[[WarningText], None]) -> Requirements | None:
     """Return what the block of a script asks for, if it has one; raise ``SWL-400`` for its faults."""
     try:
         asked = requirements_of(None, "", _beginning(script), str(script))

@@ -12,7 +12,7 @@ from swarmlet.client.uploads import Local
 from swarmlet.manifests.deploy_file.requirements import MAIN
 from swarmlet.model.names import few
 from swarmlet.model.spec import File
-from swarmlet.model.warning_classes import Harmless, Notice
+from swarmlet.model.warning_classes import Harmless, WarningText
 
 _NAMED: Final = 5
 
@@ -34,7 +34,7 @@ class ScriptNeeds(NamedTuple):
 def needs_of(
     script: Path,
     taken: Collection[str],
-    warn: Callable[[Notice], None],
+    warn: Callable[[WarningText], None],
     *,
     has_requirements: bool,
     is_library: bool,
@@ -68,7 +68,7 @@ def warn_of_lacking(
     imported: Collection[str],
     provided: Collection[str],
     files: Iterable[File],
-    warn: Callable[[Notice], None],
+    warn: Callable[[WarningText], None],
 ) -> None:
     """Warn of top-level modules that neither the packages nor the files of a workload have."""
     in_files = {file.path.partition("/")[0].partition(".")[0] for file in files}

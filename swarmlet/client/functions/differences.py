@@ -21,7 +21,7 @@ from swarmlet.client.environment import imports
 from swarmlet.client.functions.places import Places
 from swarmlet.client.functions.worker import module_state, watch
 from swarmlet.model.names import few
-from swarmlet.model.warning_classes import Notice, Tolerated
+from swarmlet.model.warning_classes import Tolerated, WarningText
 
 #: The most warnings of one kind, and the most names in one warning.
 _MOST: Final = 3
@@ -33,7 +33,7 @@ _PAUSE_FACTOR: Final = 100
 class Differences:
     """Compares the findings of workers (``worker/watch.py``) with this machine. Threads may share it."""
 
-    def __init__(self, places: Places, warn: Callable[[Notice], None]) -> None:
+    def __init__(self, places: Places, warn: Callable[[WarningText], None]) -> None:
         self._places, self._warn = places, warn
         self._checksums: dict[str, str] = {}
         self._seen = set[tuple[str, str]]()
@@ -119,7 +119,7 @@ class Edits:
         warn: Takes the warning.
     """
 
-    def __init__(self, paths: Sequence[Path], owner: str, warn: Callable[[Notice], None]) -> None:
+    def __init__(self, paths: Sequence[Path], owner: str, warn: Callable[[WarningText], None]) -> None:
         self._paths, self._owner, self._warn = paths, owner, warn
         self._sent = {*islice(_files_in(paths), _MOST_FILES)}
         self._next_look = 0.0

@@ -24,7 +24,7 @@ from swarmlet.client.functions.terminal import TERMINAL
 from swarmlet.client.functions.worker_request import worker_request
 from swarmlet.client.reporter import Reporter
 from swarmlet.model.spec import Mode
-from swarmlet.model.warning_classes import Harmless, Notice
+from swarmlet.model.warning_classes import Harmless, WarningText
 
 #: Seconds after which a program without a line of progress is told why it waits.
 _SLOW_S: Final = 5.0
@@ -102,7 +102,7 @@ class _Shown:
         self._reporter.say(text)
         TERMINAL.progress(text)
 
-    def warn(self, text: Notice) -> None:
+    def warn(self, text: WarningText) -> None:
         TERMINAL.progress("")
         self._reporter.warn(text)
 

@@ -8,7 +8,7 @@ import sys
 import threading
 
 from swarmlet.client.log_reporter import logger
-from swarmlet.model.warning_classes import Notice
+from swarmlet.model.warning_classes import WarningText
 
 
 class Terminal:
@@ -26,7 +26,7 @@ class Terminal:
             _write(lines, is_error=is_error)
             self.progress(line)
 
-    def warn(self, text: Notice) -> None:
+    def warn(self, text: WarningText) -> None:
         """Remove the line of progress, and log a warning."""
         self.progress("")
         logger.warning(text)

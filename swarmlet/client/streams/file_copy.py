@@ -26,7 +26,7 @@ from swarmlet.model.outputs import is_output, lacks_output, undeclared
 from swarmlet.model.requests import FilesRequest, OutputsRequest
 from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.views import AssignmentView, Goal, WorkloadView
-from swarmlet.model.warning_classes import Harmless, Notice
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import ends_by_itself
 from swarmlet.system import portable
 from swarmlet.workloads.file_copy import as_text, missing_folder
@@ -187,7 +187,7 @@ def newest_tasks(view: WorkloadView, replica: int | None = None) -> list[Assignm
 
 
 def open_source(
-    api: Api, view: WorkloadView, path: str, replica: int | None, warn: Callable[[Notice], None]
+    api: Api, view: WorkloadView, path: str, replica: int | None, warn: Callable[[WarningText], None]
 ) -> Remote:
     """Open a path to copy from: among the outputs of an ended task, else inside a running replica.
 

@@ -51,11 +51,10 @@ from swarmlet.model.backups import (
 )
 from swarmlet.model.constraints import Constraint, parse_constraint
 from swarmlet.model.coordinators import CoordinatorList
-from swarmlet.model.deployment_view import DeploymentView
+from swarmlet.model.deployment_view import DeploymentView, FetchLine
 from swarmlet.model.objects import ObjectList, ObjectsRequest
 from swarmlet.model.pasted_file import PastedFile, TranslationView
 from swarmlet.model.problems import ProblemList
-from swarmlet.model.pulls import FetchLine
 from swarmlet.model.records import NodeRecord, TokenRecord, WorkloadRecord
 from swarmlet.model.requests import (
     AvailabilityRequest,

@@ -52,7 +52,7 @@ from swarmlet.model.sizes import amount
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Verified, key_of
-from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
+from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
 from swarmlet.model.workload import keeps_running
 
 #: Seconds for which a backup or a restore waits for a node whose connection ended.
@@ -68,10 +68,10 @@ def why_unreachable(cluster: ClusterState, node: NodeRecord) -> str:
     return ""
 
 
-def backup_warnings(cluster: ClusterState, application: Application) -> tuple[Notice, ...]:
+def backup_warnings(cluster: ClusterState, application: Application) -> tuple[WarningText, ...]:
     """Return a sentence for each thing that a backup lacks."""
     owners = owners_by_node(cluster, application)
-    warnings: list[Notice] = []
+    warnings: list[WarningText] = []
     copied = {(owner.workload, owner.replica) for on_node in owners.values() for owner in on_node}
     first = application.workloads[0]
     ids = cluster.names.of_app(first.spec.app) if first.spec.app else {first.workload_id}

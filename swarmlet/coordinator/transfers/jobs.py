@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.backups import TransferView
 from swarmlet.model.digest import sha256_hex
-from swarmlet.model.warning_classes import Notice
+from swarmlet.model.warning_classes import WarningText
 
 #: Ended jobs that are remembered.
 _REMEMBERED: Final = 100
@@ -61,7 +61,7 @@ class Job:
         finally:
             self.view = replace(self.view, can_cancel=before)
 
-    def warn(self, *warnings: Notice) -> None:
+    def warn(self, *warnings: WarningText) -> None:
         """Record what the user has to know of the result."""
         for warning in warnings:
             logger.warning("%s: %s", self.view.name, warning)

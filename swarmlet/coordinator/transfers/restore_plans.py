@@ -28,7 +28,7 @@ from swarmlet.model.pins import pin_of, without_pins
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import owners
-from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
+from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
 
@@ -193,7 +193,7 @@ def staying_idle(cluster: ClusterState, specs: Sequence[WorkloadSpec], names: Co
     return idle
 
 
-def idle_warnings(names: Collection[str]) -> Iterator[Notice]:
+def idle_warnings(names: Collection[str]) -> Iterator[WarningText]:
     """Yield a warning if a restore does not start some workloads."""
     if names:
         yield (
@@ -204,7 +204,7 @@ def idle_warnings(names: Collection[str]) -> Iterator[Notice]:
         )
 
 
-def repeat_warnings(specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
+def repeat_warnings(specs: Sequence[WorkloadSpec]) -> Iterator[WarningText]:
     """Yield a warning if services wait for tasks, such as a migration, which a restore runs again."""
     if names := sorted(spec.own_name for spec in awaited_among(specs) if ends_by_itself(spec)):
         yield (

@@ -17,7 +17,7 @@ from swarmlet.coordinator.transfers.application_lookup import Application
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
+from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
 from swarmlet.model.workload import WorkloadSpec, with_current_domains, with_schedule_of
 
 
@@ -56,7 +56,7 @@ def data_images(cluster: ClusterState, application: Application) -> dict[str, st
     return {spec.own_name: image for spec in specs if (image := exact_image(spec))}
 
 
-def version_warnings(cluster: ClusterState, application: Application) -> Iterator[Notice]:
+def version_warnings(cluster: ClusterState, application: Application) -> Iterator[WarningText]:
     """Yield a sentence for each chosen version that is not the newest one, or is not known to work."""
     for row in application.workloads:
         name, current = row.spec.own_name, cluster.workloads[row.workload_id]

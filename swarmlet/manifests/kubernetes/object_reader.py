@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from swarmlet.manifests.budget import MOST_FAULTS
 from swarmlet.manifests.document import join
-from swarmlet.model.warning_classes import Harmless, Notice, Unasked
+from swarmlet.model.warning_classes import Harmless, Unasked, WarningText
 
 _QUANTITY: Final = re.compile(
     r"\+?([0-9]{1,20}\.?[0-9]{0,20}|\.[0-9]{1,20})(?:[eE]([+-]?[0-9]{1,2})|(\w{0,2}))\Z"
@@ -59,7 +59,7 @@ class Remark(NamedTuple):
     row: Unasked = Harmless.STATE
 
     @property
-    def notice(self) -> Notice:
+    def notice(self) -> WarningText:
         """The path and the sentence, as a warning."""
         return self.row.note(str(self))
 

@@ -11,13 +11,13 @@ from swarmlet.config.variables import variables_of
 from swarmlet.errors import usage_error
 from swarmlet.manifests.variables import raw_variables
 from swarmlet.model.names import few
-from swarmlet.model.warning_classes import Harmless, Notice
+from swarmlet.model.warning_classes import Harmless, WarningText
 
 _FORM = "write one NAME=VALUE per line"
 _MEND = "correct the file, then run the same command again"
 
 
-def read_env_file(path: str, warn: Callable[[Notice], None] = lambda _text: None) -> dict[str, str]:
+def read_env_file(path: str, warn: Callable[[WarningText], None] = lambda _text: None) -> dict[str, str]:
     """Return the variables in the file ``path``, or on standard input; warn where Docker differs.
 
     Raises:

@@ -26,13 +26,15 @@ from swarmlet.manifests.short_forms import (
 )
 from swarmlet.model.admission import ANYONE
 from swarmlet.model.spec import TMP_BYTES, Mode, Port
-from swarmlet.model.warning_classes import Harmless, Notice
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
 
 
 def build_request(
-    args: argparse.Namespace, command: tuple[str, ...], warn: Callable[[Notice], None] = lambda _text: None
+    args: argparse.Namespace,
+    command: tuple[str, ...],
+    warn: Callable[[WarningText], None] = lambda _text: None,
 ) -> SubmitRequest:
     """Return the request that the arguments describe; the coordinator checks its limits.
 
@@ -130,7 +132,7 @@ def _fields(args: argparse.Namespace) -> dict[str, Any]:
     return fields
 
 
-def environment_of(args: argparse.Namespace, warn: Callable[[Notice], None]) -> dict[str, str]:
+def environment_of(args: argparse.Namespace, warn: Callable[[WarningText], None]) -> dict[str, str]:
     """Return the variables of all files, where later files win, and over them the typed ones."""
     variables: dict[str, str] = {}
     for path in args.env_file:

@@ -30,7 +30,7 @@ from swarmlet.errors import Code, error, invalid_request
 from swarmlet.manifests.shared_volumes import with_owners
 from swarmlet.model.names import few
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.warning_classes import Harmless, Notice
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec
 
 _SPREAD: Final = (
@@ -154,7 +154,7 @@ def why_spread(cluster: ClusterState, app: str, joining: Collection[str]) -> str
 
 
 def refuse_limited_neighbours(cluster: ClusterState, app: str, own_names: Collection[str]) -> None:
-    """Refuse to add workloads to an app of restricted users, unless the deployment lists theirs too.
+    """Refuse to add workloads to an app of restricted users, unless the deployment replaces theirs.
 
     Raises:
         SwarmletError: ``SWL-608``: their workloads could reach the new ones.
@@ -169,7 +169,7 @@ def refuse_limited_neighbours(cluster: ClusterState, app: str, own_names: Collec
         )
 
 
-def limited_neighbours(cluster: ClusterState, app: str, own_names: Collection[str]) -> Iterator[Notice]:
+def limited_neighbours(cluster: ClusterState, app: str, own_names: Collection[str]) -> Iterator[WarningText]:
     """Yield a warning for each further workload of an application that a limited person has made."""
     for row in (cluster.workloads[item] for item in sorted(cluster.names.of_app(app)) if app):
         name = row.spec.own_name

@@ -23,7 +23,7 @@ from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.requests import Placing
 from swarmlet.model.spec import Mode
-from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
+from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
 from swarmlet.model.workload import RestartPolicy, WorkloadSpec, stays_failed
 
 _NAMED: Final = 5
@@ -33,7 +33,7 @@ def place_app(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], pl
     """Return the workloads of a Compose file, spread over nodes if they may be and no node takes them all."""
     placed, warnings = (
         [spec if spec.together else _restart_on_failure(spec) for spec in specs],
-        list[Notice](),
+        list[WarningText](),
     )
     may_spread = placing is Placing.FITTING and not any(_needs_one_node(cluster, spec) for spec in specs)
     if may_spread and (reason := _why_not_together(cluster, app, placed)):
@@ -111,7 +111,7 @@ def _homes(cluster: ClusterState, spec: WorkloadSpec) -> list[NodeRecord]:
     return [home for home in homes if home is not None]
 
 
-def _replica_warnings(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
+def _replica_warnings(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> Iterator[WarningText]:
     """Yield a warning if replicas share one node though the cluster has several."""
     several = [spec.own_name for spec in specs if spec.together and spec.replicas > 1]
     if several and sum(node.state not in PAST for node in cluster.nodes.values()) > 1:

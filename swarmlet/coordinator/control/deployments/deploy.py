@@ -84,9 +84,9 @@ from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model import cron
 from swarmlet.model.causes import CauseKind, cause_of
-from swarmlet.model.deployment_view import KEEPS_VERSION, Change, ChangeView, DeploymentView
+from swarmlet.model.deployment_view import KEEPS_VERSION, Change, ChangeView, DeploymentView, FetchLine
 from swarmlet.model.names import few
-from swarmlet.model.pulls import FetchLine, Finding
+from swarmlet.model.pulls import Finding
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import (
     DeployRequest,
@@ -96,7 +96,7 @@ from swarmlet.model.spec import Mode
 from swarmlet.model.steps import all_env
 from swarmlet.model.update_policy import OnFailure
 from swarmlet.model.volumes import FolderCopy
-from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
+from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
 from swarmlet.model.workload import WorkloadSpec, privileges_of, with_settings_change
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -125,7 +125,7 @@ class Plan(NamedTuple):
     diffs: Sequence[Difference]
     ids: dict[str, str]
     found: Sequence[Finding]
-    warnings: tuple[Notice, ...] = ()
+    warnings: tuple[WarningText, ...] = ()
     steer: tuple[Steer, ...] = ()
     released: tuple[Adjust, ...] = ()
     copies: Mapping[str, Sequence[FolderCopy]] = MappingProxyType({})
@@ -335,7 +335,7 @@ async def _completed(
     named = in_application(context.services.cluster, request.app, requested, request.app_volumes or ())
     if replicas := replicas or idle.replicas_of(context.services.cluster, request):
         named = [replace(spec, replicas=replicas.get(spec.own_name, spec.replicas)) for spec in named]
-    told: list[Notice] = []
+    told: list[WarningText] = []
     if context.access.scope:
         refuse_subnets(named)
         named, told = domain_claims.without_implied(named)

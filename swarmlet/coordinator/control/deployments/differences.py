@@ -161,7 +161,8 @@ def changed_fields(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[str]:
         old, new = getattr(before, name), getattr(after, name)
         if name not in {"replicas", "restricted"} and old != new:
             describe = _DESCRIBE.get(name)
-            yield describe(before, after) if describe else _change_text(name, old, new)
+            if text := describe(before, after) if describe else _change_text(name, old, new):
+                yield text
 
 
 def _env(before: WorkloadSpec, after: WorkloadSpec) -> str:

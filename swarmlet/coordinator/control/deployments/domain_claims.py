@@ -20,14 +20,14 @@ from swarmlet.model.network_spec import Domain
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.rollout import Phase
-from swarmlet.model.warning_classes import Harmless, Notice
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec
 
 #: The reason why a limited person gets no domain.
 NOT_LIMITED: Final = "restricted users cannot assign domains"
 
 
-def without_implied(specs: Sequence[WorkloadSpec]) -> tuple[list[WorkloadSpec], list[Notice]]:
+def without_implied(specs: Sequence[WorkloadSpec]) -> tuple[list[WorkloadSpec], list[WarningText]]:
     """Return workloads without the domains of their labels, and a warning for each with the reason."""
     names = sorted({domain.name for spec in specs for domain in spec.domains or () if domain.implied})
     kept = [_with(spec, [one for one in spec.domains or () if not one.implied]) for spec in specs]
@@ -36,7 +36,7 @@ def without_implied(specs: Sequence[WorkloadSpec]) -> tuple[list[WorkloadSpec], 
 
 def claimed(
     cluster: ClusterState, specs: Sequence[WorkloadSpec], ending: Collection[str] = ()
-) -> tuple[list[WorkloadSpec], list[Notice]]:
+) -> tuple[list[WorkloadSpec], list[WarningText]]:
     """Return workloads without the implied domains that others have, and a warning for each of those.
 
     ``specs`` replace the workloads of their names, and those with a name in ``ending`` end.
@@ -113,7 +113,7 @@ def released(cluster: ClusterState, request: DeployRequest) -> tuple[Adjust, ...
     )
 
 
-def closed_paths(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
+def closed_paths(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[WarningText]:
     """Yield a warning for each path of a deployment's domains that a stopped workload keeps."""
     places = {place_of(domain) for spec in specs for domain in spec.domains or ()}
     hosts, names = {name for name, _, _ in places}, {spec.own_name for spec in specs}
@@ -128,7 +128,7 @@ def closed_paths(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec])
                 )
 
 
-def misspelt_endings(specs: Iterable[WorkloadSpec]) -> Iterator[Notice]:
+def misspelt_endings(specs: Iterable[WorkloadSpec]) -> Iterator[WarningText]:
     """Yield a warning for each domain whose ending is nearly one for the own network."""
     for name in sorted({domain.name for spec in specs for domain in spec.domains or ()}):
         if meant := meant_local_name(name):
@@ -229,7 +229,7 @@ def _with(spec: WorkloadSpec, domains: Sequence[Domain]) -> WorkloadSpec:
     return replace(spec, domains=tuple(domains) or UNSET) if spec.domains else spec
 
 
-def replaced_labels(versions: Iterable[tuple[WorkloadSpec, WorkloadSpec]]) -> Iterator[Notice]:
+def replaced_labels(versions: Iterable[tuple[WorkloadSpec, WorkloadSpec]]) -> Iterator[WarningText]:
     """Yield a warning for each workload whose new ``x-domain`` takes away domains that its labels gave it."""
     for old, new in versions:
         kept = {(domain.name, domain.path) for domain in new.domains or ()}

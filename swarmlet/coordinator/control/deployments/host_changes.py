@@ -20,7 +20,7 @@ from swarmlet.model.paths import from_root
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import describe_other_kind, key_of
-from swarmlet.model.warning_classes import Harmless, Notice, Tolerated
+from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
 from swarmlet.model.workload import WorkloadSpec, host_access, privileges_of
 
 
@@ -77,7 +77,7 @@ def _new_privileges(
 
 def host_warnings(
     cluster: ClusterState, request: DeployRequest, diffs: Sequence[Difference]
-) -> Iterator[Notice]:
+) -> Iterator[WarningText]:
     """Yield where folders hide data, ports open for IPv6, and privileges have no effect."""
     rows = oldest_first(cluster, request.app) if request.app else ()  # also stopped ones
     earlier, copied = {row.spec.name: row for row in rows}, {one.key for one in request.copies or ()}
@@ -121,12 +121,14 @@ def host_warnings(
             )
 
 
-def _warn_of_folders(specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
+def _warn_of_folders(specs: Sequence[WorkloadSpec]) -> Iterator[WarningText]:
     if warning := why_not_backed_up(specs):
         yield Tolerated.HOST_FOLDERS.note(warning)
 
 
-def in_place_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
+def in_place_warnings(
+    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]
+) -> Iterator[WarningText]:
     """Yield where data stays behind, and what backups lack from this deployment on.
 
     Raises:
@@ -186,7 +188,7 @@ def left_folders(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[str]:
             )
 
 
-def restore_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
+def restore_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[WarningText]:
     """Yield the host folders that a restore lacks or takes away, and the privileges that it adds."""
     yield from _warn_of_folders(specs)
     for spec, new in _new_privileges(cluster, app, specs):
@@ -230,7 +232,7 @@ def possible_nodes(
     return sorted(node.name for node in sharing if not unmet(constraints, node))
 
 
-def ambiguous_folders(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> Iterator[Notice]:
+def ambiguous_folders(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> Iterator[WarningText]:
     """Yield a warning if a single replica writes to a path that several of its possible nodes share."""
     for spec in (one for one in specs if one.replicas == 1 and one.mode is not Mode.DAEMON):
         for path in (one.host_path for one in spec.folders or () if one.host_path and not one.read_only):

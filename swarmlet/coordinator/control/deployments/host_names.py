@@ -15,7 +15,7 @@ from swarmlet.coordinator.state.targets import serves
 from swarmlet.errors import invalid_request
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.warning_classes import Harmless, Notice
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import MOST_NAMES, WorkloadSpec
 
 
@@ -44,7 +44,7 @@ def refuse_taken(cluster: ClusterState, specs: Collection[WorkloadSpec]) -> None
                 raise invalid_request(f"the name /{name} is already used by {holder}", "choose another name")
 
 
-def doubled(app: str, specs: Collection[WorkloadSpec]) -> Iterator[Notice]:
+def doubled(app: str, specs: Collection[WorkloadSpec]) -> Iterator[WarningText]:
     """Yield a warning for each name that two workloads of a deployment have."""
     rows = (WorkloadRecord(spec.name, spec, 0, "", stopping=False, pending_reason="") for spec in specs)
     for row, name, rival in ServiceDirectory(rows).reach_of(app).missed:
@@ -55,7 +55,7 @@ def doubled(app: str, specs: Collection[WorkloadSpec]) -> Iterator[Notice]:
             )
 
 
-def still_connected(cluster: ClusterState, diffs: Iterable[Difference]) -> Iterator[Notice]:
+def still_connected(cluster: ClusterState, diffs: Iterable[Difference]) -> Iterator[WarningText]:
     """Yield a warning for each workload that leaves a shared network and is not restarted."""
     for change, spec, row, _ in diffs:
         if row is None or change not in {Change.ADJUST, Change.SCALE} or is_over(cluster, row):

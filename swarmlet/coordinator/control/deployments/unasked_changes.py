@@ -21,7 +21,7 @@ from swarmlet.model.names import few, to_node_name
 from swarmlet.model.paths import from_root
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import ContainerOptions, Mode, Network
-from swarmlet.model.warning_classes import Harmless, Notice
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
 _NAMED: Final = 5
@@ -32,7 +32,7 @@ class Prepared(NamedTuple):
     """Workloads as they will be deployed, and warnings of what differs from their file."""
 
     specs: list[WorkloadSpec]
-    warnings: tuple[Notice, ...] = ()
+    warnings: tuple[WarningText, ...] = ()
 
 
 def spell_variables(cluster: ClusterState, request: DeployRequest, specs: Sequence[WorkloadSpec]) -> Prepared:

@@ -10,10 +10,10 @@ from swarmlet.model.deployment_view import Change
 from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
 from swarmlet.model.volumes import key_of
-from swarmlet.model.warning_classes import Harmless, Notice
+from swarmlet.model.warning_classes import Harmless, WarningText
 
 
-def warn_of_writable_files(cluster: ClusterState, diffs: Iterable[Difference]) -> Iterator[Notice]:
+def warn_of_writable_files(cluster: ClusterState, diffs: Iterable[Difference]) -> Iterator[WarningText]:
     """Yield what a service finds in each mounted file that becomes a volume."""
     for change, spec, row, _ in diffs:
         plain = (

@@ -15,8 +15,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store.work_commands import Adjust, Deploy
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.deployment_view import Change
-from swarmlet.model.pulls import FetchLine
+from swarmlet.model.deployment_view import Change, FetchLine
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.steps import all_images
 from swarmlet.model.warning_classes import Harmless, Tolerated

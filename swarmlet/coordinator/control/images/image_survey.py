@@ -14,8 +14,9 @@ from swarmlet.coordinator.control.images.pull_rules import can_fetch, latest_spe
 from swarmlet.coordinator.nodes.image_requests import FetchedImage, fetch_image
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.deployment_view import Arriving
 from swarmlet.model.pull_progress import Fetching
-from swarmlet.model.pulls import Arriving, Finding
+from swarmlet.model.pulls import Finding
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.steps import all_images
 from swarmlet.model.workload import WorkloadSpec, pinned_image

@@ -48,7 +48,7 @@ from swarmlet.model.deployment_view import ChangeView
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.requests import DeployRequest, ImageRequest
-from swarmlet.model.warning_classes import Notice
+from swarmlet.model.warning_classes import WarningText
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.transfer.backup_folder import MOST_LISTED
 from swarmlet.transfer.restore import restore
@@ -214,7 +214,7 @@ class _Target:
     def say(self, text: str) -> None:
         self.job.note(text)
 
-    def warn(self, text: Notice) -> None:
+    def warn(self, text: WarningText) -> None:
         self.job.warn(text)
 
     def in_place(self, deployment: DeployRequest) -> DeployRequest:

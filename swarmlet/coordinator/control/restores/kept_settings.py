@@ -18,7 +18,7 @@ from swarmlet.coordinator.transfers.restore_plans import current_workload
 from swarmlet.errors import SwarmletError
 from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.warning_classes import Notice, Tolerated
+from swarmlet.model.warning_classes import Tolerated, WarningText
 from swarmlet.model.workload import WorkloadSpec, with_current_domains, with_schedule_of
 from swarmlet.model.workload_requests import SubmitRequest
 
@@ -47,7 +47,7 @@ def _with_schedule(workload: SubmitRequest, now: Mapping[str, WorkloadSpec]) -> 
     return with_schedule_of(workload, own) if own else workload
 
 
-def domain_warnings(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> Iterator[Notice]:
+def domain_warnings(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> Iterator[WarningText]:
     """Yield a warning for each workload whose restored version has other domains than it has now."""
     for spec in specs:
         if row := current_workload(cluster, spec):

@@ -42,7 +42,7 @@ async def listing(context: Context, ref: str) -> VersionList:
                 at_ms=at_ms or None,
                 by=name_of(actor),
                 image=spec.image,
-                changes=None if before is None else tuple(filter(None, changed_fields(before, spec))),
+                changes=None if before is None else tuple(changed_fields(before, spec)),
                 is_current=record.version == row.version,
                 failure=failure,
                 failed_ms=failed_ms,

@@ -43,7 +43,7 @@ from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import key_of
-from swarmlet.model.warning_classes import Harmless, Notice
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import ends_by_itself
 
 #: Why an object waits whose first deployment was tried, and is still to be made.
@@ -169,7 +169,7 @@ class Reconciler:
         if key in self._members:
             await self._scale_or_restart(before)
 
-    def _news_of_services(self) -> list[Notice]:
+    def _news_of_services(self) -> list[WarningText]:
         """Return the warnings that Services get by the subject's pods, which kubectl may send after them."""
         keys = services_of(self._subject, self._records)
         before, after = (converted(records, keys, self._options) for records in (self._before, self._records))

@@ -45,7 +45,7 @@ from swarmlet.model.requests import DeployRequest, ScaleRequest, SecretRequest, 
 from swarmlet.model.rollout import sized
 from swarmlet.model.spec import Mode
 from swarmlet.model.steps import all_env, with_env
-from swarmlet.model.warning_classes import Harmless, Notice
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec
 
 #: Further refusals of a commit that another change of the same workloads can cause.
@@ -67,7 +67,7 @@ class Staging:
         self.context, self.is_dry_run = context, is_dry_run
         self._staged = Context(context.services, context.access, reader=self, writer=self)
         self.records: dict[Key, Record | None] = {}
-        self.warnings: list[Notice] = []
+        self.warnings: list[WarningText] = []
         self.sent: frozenset[str] = frozenset()
         self._steps: list[ObjectStep] = []
         self._secrets: dict[str, SetSecret] = {}

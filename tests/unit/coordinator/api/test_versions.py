@@ -239,6 +239,7 @@ def test_each_command_of_users_has_words() -> None:
     "fields",
     [
         {"kind": "container", "image": "nginx:1.27", "command": [], "ports": [{"port": 80, "publish": 8081}]},
+        {"port": 8000, "ports": [{"port": 8000, "publish": 8081, "from": ["192.0.2.0/24"]}]},
         {"env": {"A": "yes", "B": "01", "C": "$HOME ${X}\n"}, "resources": {"cpu": 0.5, "memory_mb": 64}},
         {
             "health": {"http": "/up", "every_s": 2.5},

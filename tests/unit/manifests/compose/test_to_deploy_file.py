@@ -14,10 +14,12 @@ from swarmlet.manifests.compose.secrets import kept_name
 from swarmlet.manifests.compose.to_deploy_file import convert, grouped, is_compose
 from swarmlet.manifests.deploy_file.workloads import parse_workloads
 from swarmlet.manifests.document import Fault, Value, read
+from swarmlet.manifests.losses import classify
 from swarmlet.manifests.variables import NotSetError, filled, raw_variables, variables_in
 from swarmlet.model.address import ANY_IPV4
 from swarmlet.model.spec import CALLED, MOST_PIDS, Condition, ContainerOptions, Mode, Network, Together
 from swarmlet.model.update_policy import OnFailure, Order
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload import RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest
 from tests.unit.manifests.compose.test_assembly import Texts
@@ -791,7 +793,9 @@ def test_directories_in_memory_get_the_size_that_the_file_names() -> None:
 
 def test_notices_about_keys_in_a_list_name_those_keys() -> None:
     paths = ["services.a.secrets[0].uid", "services.a.secrets[1].uid", "services.a.secrets[0].mode"]
-    notices = grouped(Fault(number, path, "is ignored") for number, path in enumerate(paths))
+    notices = grouped(
+        classify(Harmless.DETAIL, Fault(number, path, "is ignored")) for number, path in enumerate(paths)
+    )
     assert [notice.path for notice in notices] == ["services.a.secrets.uid (2 entries)", paths[2]]
 
 

@@ -320,4 +320,4 @@ def test_a_folder_that_has_to_be_there_is_refused_when_it_is_not() -> None:
 
 def test_nocopy_is_said_not_to_be_kept() -> None:
     for entry in ("v:/v:ro,nocopy", "{type: volume, source: v, target: /v, volume: {nocopy: true}}"):
-        assert "nocopy  is ignored" in one(entry)[1][0]
+        assert "in spite of  nocopy" in one(entry)[1][0]

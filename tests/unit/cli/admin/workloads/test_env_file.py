@@ -76,11 +76,13 @@ def test_values_that_docker_would_read_otherwise_are_named(tmp_path: Path) -> No
 
 def test_options_of_docker_mean_the_same_or_are_named() -> None:
     warnings: list[str] = []
-    words = "run --tmpfs /a:size=10m --tmpfs /b:rw,size=1g,noexec -v d:/d:ro,z --entrypoint sh web"
+    words = "run --tmpfs /a:size=10m --tmpfs /b:rw,size=1g,nosuid -v d:/d:ro,z --entrypoint sh web"
     request = build_request(*parse(build(), words.split()), warnings.append)
     assert (request.scratch, request.container.scratch_mb) == (("/a", "/b"), 1074)
     assert (request.container.entrypoint, request.volumes[0].read_only) == (("sh",), True)
-    assert [warning.partition(":")[0] for warning in warnings] == ["--tmpfs /b ignores noexec"]
+    assert warnings == []
+    with pytest.raises(UsageError, match="--tmpfs /b cannot have noexec"):
+        build_request(*parse(build(), ["run", "--tmpfs", "/b:noexec", "web"]))
     assert not build_request(*parse(build(), ["run", "--tmpfs", "/a:size=10m", "web"])).container
     with pytest.raises(UsageError) as caught:
         parse(build(), ["run", "--restart", "on-failure:3", "web"])

@@ -7,6 +7,7 @@ import json
 import re
 from collections.abc import Iterator
 from typing import Any
+from unittest import mock
 
 import msgspec.inspect
 import pytest
@@ -211,6 +212,12 @@ async def _deploy(one: Lab, token: str, app: str, *workloads: dict[str, Any], **
     return await one.say("POST", "/v1/deployments", body, token)
 
 
+async def _deploy_beside_hers(one: Lab, token: str) -> tuple[int, str]:
+    """Add a workload to the app of a restricted user, as 0.4.0 allowed."""
+    with mock.patch("swarmlet.coordinator.control.deployments.deploy.refuse_limited_neighbours"):
+        return await _deploy(one, token, "shop", {"name": "store"})
+
+
 def _requests(app: str, workloads: list[dict[str, Any]]) -> Iterator[tuple[str, dict[str, Any]]]:
     """Yield each route that takes these workloads, with its body."""
     deployment = {"app": app, "workloads": [BOX | workload for workload in workloads]}
@@ -249,8 +256,7 @@ async def test_an_application_is_theirs_while_nothing_of_it_is_hidden(tmp_path) 
         assert (await _deploy(one, one.token, "shop", {}))[0] == 200
         status, text = await _deploy(one, admin, "shop", {"name": "store"})
         assert (status, "shop belongs to the restricted user ana" in text) == (400, True), text
-        assert (await _deploy(one, admin, "shop", {}, {"name": "store"}))[0] == 200
-        status, text = await _deploy(one, admin, "shop", {"name": "store"})
+        status, text = await _deploy_beside_hers(one, admin)
         assert (status, "mine, which belongs to the restricted user ana" in text) == (200, True), text
         # Her workload may change there, but enters no network and gets no company.
         assert (await _deploy(one, one.token, "shop", {"command": ["id"]}))[0] == 200
@@ -302,7 +308,7 @@ async def test_a_limited_person_keeps_her_services_beside_hidden_workloads_and_c
         admin = await one.far.token("root2", Granted.ADMIN)
         pod = {"services": [{"name": "cache"}], "external_names": {"mail": "example.com"}}
         assert (await _deploy(one, one.token, "shop", {"pod": pod}))[0] == 200
-        assert (await _deploy(one, admin, "shop", {"name": "store"}))[0] == 200
+        assert (await _deploy_beside_hers(one, admin))[0] == 200
         assert (await _deploy(one, one.token, "shop", {"pod": pod, "command": ["id"]}))[0] == 200
         for name, change in (
             ("store", {"services": [{"name": "store"}]}),
