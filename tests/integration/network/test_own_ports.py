@@ -51,7 +51,8 @@ def test_the_agent_of_up_gives_8080_to_a_published_port_and_says_where_it_went(h
     name = asked(home, "status")["node"]
     assert name in home.get(home.desk, "127.0.0.1", 8080, "/health")
     tried = home.stratoswarm("deploy", shop(home), "--dry-run")
-    assert (tried.returncode, tried.stderr, asked(home, "status")["api_port"]) == (0, "", 8080)
+    assert (tried.returncode, asked(home, "status")["api_port"]) == (0, 8080)
+    assert re.fullmatch(r"shop: on \S+, port 8080 would be open to anyone\n", tried.stderr)
 
     done = home.stratoswarm("deploy", shop(home))
     assert (done.returncode, "warning" in done.stderr) == (0, False), done.stderr
