@@ -358,7 +358,7 @@ def test_n1_and_n9_a_coordinator_whose_disk_fills_up_can_revoke_and_goes_on_when
 ) -> None:
     world = World(tmp_path)
     try:
-        with small_disk(world.cluster_dir, "12m") as disk:
+        with small_disk(world.cluster_dir, "24m") as disk:
             fill_up_and_recover(world, disk)
             no_traceback(world)
             world.end()
