@@ -181,7 +181,8 @@ def test_a_restore_names_the_node_that_it_copied(tmp_path: Path) -> None:
         assert read_restores(tmp_path / "trial").own.copied_node == uid
 
         shutil.copytree(tmp_path / "pi/identity", tmp_path / "member/node/identity")
-        refused = world.stratoswarm(*back_up(world), "--data-dir", str(tmp_path / "member"), admin=False)
+        member = str(tmp_path / "member")
+        refused = world.stratoswarm(*back_up(world), "--force", "--data-dir", member, admin=False)
         assert "already contains a node" in refused.stderr
         assert not (tmp_path / "member/ca").exists()
 

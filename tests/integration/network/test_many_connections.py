@@ -154,17 +154,17 @@ def test_a_client_that_is_gone_gives_up_its_place_at_a_program_that_hangs(cluste
 def test_ports_answer_at_each_address_of_the_machine_from_that_address(cluster: Home) -> None:
     for host, numbers in ((cluster.desk, (6, 7)), (cluster.host("visitor"), (2,))):
         for number in numbers:
-            for words in ([f"198.51.100.{number}/24"], [f"fd00:51::{number}/64", "nodad"]):
+            for words in ([f"10.51.100.{number}/24"], [f"fd00:51::{number}/64", "nodad"]):
                 subprocess.run(host.command(["ip", "addr", "add", *words, "dev", "eth0"]), check=True)
     serve(cluster, "names", "5300:/udp", DATAGRAMS)
     serve(cluster, "older", "0.0.0.0:5301:/udp", DATAGRAMS)
     with Visitor(cluster) as visitor:
-        for address in ("198.51.100.6", "198.51.100.7", "fd00:51::6", "fd00:51::7"):
+        for address in ("10.51.100.6", "10.51.100.7", "fd00:51::6", "fd00:51::7"):
             echo([visitor.connect(1883, address), visitor.connect(5300, address, socket.SOCK_DGRAM)])
-        echo([visitor.connect(5301, "198.51.100.7", socket.SOCK_DGRAM)])
+        echo([visitor.connect(5301, "10.51.100.7", socket.SOCK_DGRAM)])
         assert visitor.open("::").connect_ex(("fd00:51::7", 8081)) == errno.ECONNREFUSED
         asking_all = visitor.open(kind=socket.SOCK_DGRAM)
         asking_all.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
         for port in (5300, 5301):
-            asking_all.sendto(b"who", ("198.51.100.255", port))
+            asking_all.sendto(b"who", ("10.51.100.255", port))
             assert asking_all.recv(9) == b"who"
