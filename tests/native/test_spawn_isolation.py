@@ -66,8 +66,13 @@ def connect(path):
 def talk(path):
     server = socket.socket(socket.AF_UNIX); server.bind(path); server.listen(); connect(path)
     path[0] == "\\0" or os.unlink(path)
+def words_in(name):
+    try:
+        return open(name, errors="replace").read().split("\\0")
+    except OSError:  # the process has ended
+        return []
 def find(word):
-    return next(name for name in glob.glob("/proc/[0-9]*/cmdline") if word in open(name).read().split("\\0"))
+    return next(name for name in glob.glob("/proc/[0-9]*/cmdline") if word in words_in(name))
 actions = {
     "key": lambda: open(f"{home}/data/identity/a").read() or 1 / 0,
     "other's file": lambda: open(f"{home}/data/work/a/secret").read(),
