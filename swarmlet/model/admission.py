@@ -31,7 +31,8 @@ WORDS: Final = {
     ),
 }  # fmt: skip
 #: The addresses under which a container sees an outside client whose own address it cannot see. Programs do
-#: not count them as private, and no host has them (RFC 7526). ``native/link/src/datagrams.rs`` uses them too.
+#: not count them as private, and no host has them (RFC 7526).
+#: ``native/link/src/datagrams/stand_ins.rs`` uses them too.
 STAND_INS: Final = "192.88.99.0/24"
 STAND_IN: Final = "192.88.99.1"
 

@@ -140,7 +140,7 @@ def all_env(spec: WorkloadFields) -> dict[str, str]:
     The variables of its hooks and the options of its network shares are as private, and count too.
     """
     of_steps = {f"{step.name}={name}": text for step in steps_of(spec) for name, text in step.env.items()}
-    return spec.env | of_steps | _read_private(spec.container) if spec.container else spec.env | of_steps
+    return spec.env | of_steps | (_read_private(spec.container) if spec.container else {})
 
 
 def _read_private(options: ContainerOptions) -> dict[str, str]:

@@ -15,8 +15,16 @@ from swarmlet.errors import usage_error
 WarningText = NewType("WarningText", str)
 
 
+class Unasked(enum.Enum):
+    """A row that needs no option."""
+
+    def note(self, text: str) -> WarningText:
+        """Return a warning of this row."""
+        return WarningText(text)
+
+
 @enum.unique
-class Harmless(enum.Enum):
+class Harmless(Unasked):
     """Warnings that may end with exit code 0, each with the reason."""
 
     AS_ORIGINAL = "Docker, Compose or Kubernetes does the same"
@@ -28,10 +36,6 @@ class Harmless(enum.Enum):
     KEEPS_MORE = "data is kept that might have been deleted"
     STATE = "it reports what is going on, and the command's exit code follows the outcome"
     ADVICE = "it points to a likely mistake of the user's, or to a next step"
-
-    def note(self, text: str) -> WarningText:
-        """Return a warning of this row."""
-        return WarningText(text)
 
 
 @enum.unique
@@ -55,7 +59,7 @@ class Chosen(enum.Enum):
 
 
 @enum.unique
-class Tolerated(enum.Enum):
+class Tolerated(Unasked):
     """The known exceptions: other data, access or results that still end with exit code 0. Add none."""
 
     CAPABILITIES = "containers have other capabilities than under Docker or Kubernetes"
@@ -69,11 +73,5 @@ class Tolerated(enum.Enum):
     PYTHON_STATE = "a function sees other state on a node than in the client"
     POD_IDENTITY = "a pod has another name, address, group or file mode than under Kubernetes"
 
-    def note(self, text: str) -> WarningText:
-        """Return a warning of this row."""
-        return WarningText(text)
 
-
-#: The rows that need no option.
-Unasked: TypeAlias = Harmless | Tolerated
 Row: TypeAlias = Unasked | Chosen
