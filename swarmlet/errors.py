@@ -1312,6 +1312,11 @@ class Code:
         "{app} has {data} in Docker Compose on this machine, but this deployment would start {how}",
         NOTHING, "to bring that data into the cluster, {adopt}  or, to start {how}, add  --no-adopt",
     )
+    COMPOSE_DATA_UNKNOWN: Final = _entry(
+        "SWL-661", LocalError, Exit.FAILED,
+        "the container engine at {path} did not tell whether Docker Compose has data of {app}: {detail}",
+        NOTHING, "try again when  docker ps  works; or, to leave any such data behind, add  --no-adopt",
+    )
     # ---- 7xx admin and local API
     COORDINATOR_NOT_RUNNING: Final = _entry(
         "SWL-700", UnreachableError, Exit.UNREACHABLE,

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
-
 from swarmlet.client import wait
 from swarmlet.client.api import Api
 from swarmlet.client.docker.compose_engine import ComposeEngine
@@ -14,21 +12,34 @@ from swarmlet.model.names import to_node_name
 from swarmlet.model.requests import DeployRequest
 from swarmlet.system import portable
 
-#: Seconds for each answer of the engine: a deployment does not need it.
-_PATIENCE_S = 2.0
+#: Seconds for each answer of the engine.
+_PATIENCE_S = 30.0
+#: The failures which show that this user has no running engine, and so no Compose.
+_NO_ENGINE = (FileNotFoundError, ConnectionRefusedError, PermissionError)
 
 
 def refuse_left_data(api: Api, request: DeployRequest) -> None:
     """Refuse an application that does not run yet, if Compose has newer data of it than the cluster.
 
     Raises:
-        SwarmletError: ``SWL-660``.
+        SwarmletError: ``SWL-660``; ``SWL-661`` if the engine does not tell.
     """
     if not portable.HAS_UNIX_SOCKETS:  # Windows, where no data can be adopted
         return
-    refusal = None
-    with contextlib.suppress(SwarmletError):  # this machine has no engine
-        refusal = _find_refusal(api, request, ComposeEngine(engine_socket(), _PATIENCE_S))
+    try:
+        engine = ComposeEngine(engine_socket(), _PATIENCE_S)
+    except SwarmletError:  # Docker is on another machine
+        return
+    if any(item.spec.app == request.app and not wait.is_over(item) for item in api.workloads.list().items):
+        return
+    try:
+        refusal = _find_refusal(api, request, engine)
+    except SwarmletError as failure:
+        if failure.code != Code.COMPOSE_ENGINE_FAILED:
+            raise
+        if isinstance(failure.__cause__, _NO_ENGINE):
+            return
+        raise error(Code.COMPOSE_DATA_UNKNOWN, app=request.app, **failure.fields) from failure
     if refusal is not None:
         raise refusal
 
@@ -43,9 +54,6 @@ def _find_refusal(api: Api, request: DeployRequest, engine: ComposeEngine) -> Sw
         name for name in projects if (to_node_name(name) or "").replace("-", "") == app.replace("-", "")
     )
     if not alike:
-        return None
-    workloads = api.workloads.list().items
-    if any(item.spec.app == app and not wait.is_over(item) for item in workloads):
         return None
     names = {workload.name for workload in request.workloads}
     uses_ms = [
