@@ -52,7 +52,6 @@ from swarmlet.link.engine import Link
 from swarmlet.mesh.gossip import Gossiping, MeshIdentity
 from swarmlet.mesh.removals import Removals
 from swarmlet.model.engines import untested
-from swarmlet.model.profile import UNENFORCED
 from swarmlet.report.health import HealthBoard, HealthView
 from swarmlet.report.status import StatusView
 from swarmlet.updates.parent import RESTART
@@ -435,7 +434,7 @@ class Agent:
         self._steps.step(st.READY, "ready", step_texts.ready(limits), elapsed_s=elapsed_s)
         for warning in step_texts.unenforced(device.profile, limits):
             self._steps.warn(warning)
-        if device.profile.enforcement.files == UNENFORCED and not self._config.allow_unisolated:
+        if self._config.is_unisolated(device.profile.enforcement):
             self._steps.warn(step_texts.UNISOLATED)
         self._steps.note("next: on the coordinator: stratoswarm nodes ls")
         if self._options.last_line:

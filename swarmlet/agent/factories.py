@@ -15,7 +15,6 @@ from swarmlet.config import sharing
 from swarmlet.config.node_settings import Config
 from swarmlet.hardware.gather import cards
 from swarmlet.link.metadata_block import has_net_admin
-from swarmlet.model.profile import UNENFORCED
 from swarmlet.report import logs
 from swarmlet.workloads.driver_protocol import Node as Owner
 from swarmlet.workloads.limits import Limits
@@ -52,7 +51,7 @@ def supervisor(
         allows_root=lambda: node.credentials.memory.settings.root is True,
         opens_ports=not is_beside_coordinator(config.data_dir),
         direct_port=config.direct_port,
-        is_unisolated=node.profile.enforcement.files == UNENFORCED and not config.allow_unisolated,
+        is_unisolated=config.is_unisolated(node.profile.enforcement),
         blocks_metadata=has_net_admin(),
     )
     workloads = Supervisor(settings, now_ms=node.now_ms, clock=clock)

@@ -7,7 +7,7 @@ A key documents its meaning, its unit and bounds, how to choose it and its relat
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
@@ -16,6 +16,9 @@ from swarmlet.config.parse import Parser
 from swarmlet.model.cloud import PROVIDERS
 from swarmlet.model.devices import Listed
 from swarmlet.model.folders import ListedFolder
+
+if TYPE_CHECKING:
+    from swarmlet.model.profile import Enforcement
 
 PREFIX = "SWARM_"
 #: The file that is read if it exists and ``--config`` is missing, in the volume for configuration files.
@@ -76,6 +79,10 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
     def is_metered(self) -> bool | None:
         """The owner's answer whether the connection is metered; ``None`` where the device detects it."""
         return None if self.metered == "auto" else self.metered == "yes"
+
+    def is_unisolated(self, enforcement: Enforcement) -> bool:
+        """Return whether processes can read each other's files here, and the owner has not accepted that."""
+        return not (enforcement.separates_files or self.allow_unisolated)
 
     def limits(self) -> dict[str, float]:
         """Return the owner's limits in the form of ``Hello.limits``; a missing limit means unlimited."""

@@ -25,7 +25,7 @@ from swarmlet.manifests.files import Files, Folder
 from swarmlet.manifests.kubernetes.detection import any_manifest
 from swarmlet.manifests.options import LoadOptions
 from swarmlet.manifests.uploads import UploadList
-from swarmlet.manifests.values import parts_of, text_of
+from swarmlet.manifests.values import parts_of, truth_of
 from swarmlet.model.requests import DeployRequest, Placing
 from swarmlet.model.warning_classes import Chosen, Harmless
 
@@ -112,8 +112,8 @@ def _from_compose(project: Project, files: Files, facts: ComposeFacts) -> Bundle
     named = {} if options.build else {name: one for name, one in converted.builds.items() if one.image}
     secrets = project.values_of(converted.secrets, converted.faults)
     bundle = _from_deploy_file(converted.root, converted.faults, files.folder, prune=options.prune)
-    together = text_of(parts_of(project.root).get("x-together")).lower()
-    is_together, is_spread = options.adopt or together == "true", together == "false"
+    together = truth_of(parts_of(project.root).get("x-together"))
+    is_together, is_spread = options.adopt or together, together is False
     placing = Placing.TOGETHER if is_together else Placing.FITTING
     name = files.shown(files.paths[0])
     return bundle._replace(

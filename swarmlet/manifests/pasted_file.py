@@ -101,20 +101,16 @@ def _beside_others(compose: str, request: DeployRequest, facts: Facts) -> Iterat
     """Yield where a ``docker run`` meets what is deployed otherwise than it would under Docker."""
     specs = [item.spec for item in facts.all_workloads]
     if "container_name" not in compose and any(spec.app == request.app for spec in specs):
-        yield (
-            Tolerated.OTHER_VOLUME.note(
-                f"this replaces the existing app {request.app}, and reuses its data. To run a second app, add"
-                "  --name NAME"
-            )
+        yield Tolerated.OTHER_VOLUME.note(
+            f"this replaces the existing app {request.app}, and reuses its data. To run a second app, add"
+            "  --name NAME"
         )
     taken = {volume.name for spec in specs if spec.app != request.app for volume in spec.volumes}
     if names := sorted(taken.intersection(request.app_volumes or ())):
-        yield (
-            Tolerated.OTHER_VOLUME.note(
-                f"this app does not share {few(names, 5)} with other apps, because each app has separate "
-                "volumes. To share files, mount the same host folder in both apps, or put both services into "
-                "one Compose file"
-            )
+        yield Tolerated.OTHER_VOLUME.note(
+            f"this app does not share {few(names, 5)} with other apps, because each app has separate "
+            "volumes. To share files, mount the same host folder in both apps, or put both services into "
+            "one Compose file"
         )
 
 

@@ -3,8 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
 from swarmlet.manifests.document import Value
+
+#: The words of a file for true and false.
+TRUTH: Final = {
+    **dict.fromkeys(("true", "yes", "y", "on"), True),
+    **dict.fromkeys(("false", "no", "n", "off"), False),
+}
 
 
 def parts_of(value: Value | None) -> dict[str, Value]:
@@ -22,6 +29,11 @@ def items_of(value: Value | None) -> list[Value]:
 def text_of(value: Value | None) -> str:
     """Return a text; an empty one for anything else."""
     return value.content if value is not None and isinstance(value.content, str) else ""
+
+
+def truth_of(value: Value | None) -> bool | None:
+    """Return whether a text means true; ``None`` if it means neither true nor false."""
+    return TRUTH.get(text_of(value).lower())
 
 
 def pairs_of(value: Value | None) -> Iterator[tuple[str, Value]]:

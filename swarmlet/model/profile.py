@@ -69,6 +69,11 @@ class Enforcement(msgspec.Struct, frozen=True, gc=False):
     engine: str = "unenforced"  # the mechanism that blocks processes from the machine's container engine
     network: str = "unenforced"  # likewise, from the credentials that clouds give to their machines
 
+    @property
+    def separates_files(self) -> bool:
+        """Whether a process cannot read the files of other workloads."""
+        return self.files != UNENFORCED
+
 
 @functools.lru_cache(maxsize=256)
 def gaps(enforcement: Enforcement) -> tuple[str, ...]:

@@ -295,7 +295,7 @@ impl Places {
         let Some(steps) = steps(Path::new(place), kept).filter(|_| is_directory(place)) else {
             return Ok(());
         };
-        let mut in_memory = BTreeSet::new();
+        let mut made = BTreeSet::new();
         for step in &steps {
             let (point, found) = (temporary.join(&step.below), &step.kept.path);
             let mut needed = Vec::new();
@@ -304,12 +304,13 @@ impl Places {
                 None => points::on_disk(&point, found)?,
                 Some(first) => {
                     let above = temporary.join(first);
-                    if in_memory.insert(first) {
+                    if made.insert(first.to_owned()) {
                         points::on_disk(&above, temporary)?;
                         let flags = libc::MS_NODEV | libc::MS_NOSUID;
                         self.mount(Path::new("tmpfs"), &above, "tmpfs", flags, POINTS_OPTIONS)?;
                     }
-                    needed = points::in_memory(temporary, &step.below, found)?;
+                    needed =
+                        points::plan_path(temporary, &step.below, End::Like(found), &mut made)?;
                 }
             }
             self.bind(found, &point)?;

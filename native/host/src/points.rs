@@ -62,22 +62,6 @@ pub(crate) fn first_of_several(below: &Path) -> Option<&Path> {
     names.next().map(|_| Path::new(first))
 }
 
-/// Returns the mount point at `below` for `found`, and the directories above it, which the child makes in `directory`
-/// in memory.
-pub(crate) fn in_memory(directory: &Path, below: &Path, found: &Path) -> io::Result<Vec<Point>> {
-    let is_directory = fs::metadata(found)?.is_dir();
-    let mut points = Vec::new();
-    for part in below.ancestors().take_while(|part| part.iter().count() > 1) {
-        points.push(Point {
-            path: CString::new(directory.join(part).as_os_str().as_bytes())?,
-            is_directory: is_directory || !points.is_empty(),
-            link: None,
-        });
-    }
-    points.reverse();
-    Ok(points)
-}
-
 /// What stands at the end of a path in memory.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum End<'a> {

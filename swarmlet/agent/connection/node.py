@@ -254,9 +254,8 @@ class Node:
         """Return the facts about this node that the coordinator needs to place workloads."""
         config, has_waiter = self._dialer.config, self.updater is not None and self.updater.parent.waits
         enforced = self.profile.enforcement
-        is_unisolated = enforced.files == UNENFORCED and not config.allow_unisolated
         holds = {
-            agent_facts.UNISOLATED: is_unisolated,
+            agent_facts.UNISOLATED: config.is_unisolated(enforced),
             agent_facts.SHARES_PROC: not config.allow_unisolated and not has_own_processes(),
             agent_facts.METADATA_CLOSED: enforced.network != UNENFORCED and not can_bar(),
             agent_facts.UNGUARDED: dies_with_container(has_waiter=has_waiter),

@@ -116,8 +116,9 @@ async def resume(context: Context, name: str) -> UserView:
 
 async def add_credential(context: Context, name: str, request: CredentialRequest) -> CredentialView:
     """Add a token, or an invitation to get one."""
-    name, now_ms = _named(context, name).name, context.now_ms()
-    if _named(context, name).suspended:
+    user, now_ms = _named(context, name), context.now_ms()
+    name = user.name
+    if user.suspended:
         raise error(Code.USER_SUSPENDED, name=name)
     reach, (dashboard, is_private) = context.services.reach(), _dashboard(context)
     invites = request.proof is Proof.INVITATION

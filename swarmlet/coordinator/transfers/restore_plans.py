@@ -196,22 +196,18 @@ def staying_idle(cluster: ClusterState, specs: Sequence[WorkloadSpec], names: Co
 def idle_warnings(names: Collection[str]) -> Iterator[WarningText]:
     """Yield a warning if a restore does not start some workloads."""
     if names:
-        yield (
-            Harmless.AS_BEFORE.note(
-                f"{few(sorted(names), 5)} had no replicas when the backup was made, and will not be started;"
-                " to start a service, run  stratoswarm scale APP/NAME 1"
-            )
+        yield Harmless.AS_BEFORE.note(
+            f"{few(sorted(names), 5)} had no replicas when the backup was made, and will not be started;"
+            " to start a service, run  stratoswarm scale APP/NAME 1"
         )
 
 
 def repeat_warnings(specs: Sequence[WorkloadSpec]) -> Iterator[WarningText]:
     """Yield a warning if services wait for tasks, such as a migration, which a restore runs again."""
     if names := sorted(spec.own_name for spec in awaited_among(specs) if ends_by_itself(spec)):
-        yield (
-            Tolerated.INEXACT_RESTORE.note(
-                f"{few(names, 5)} will run again on the restored data; a task that is not safe to repeat may"
-                " fail or add data twice"
-            )
+        yield Tolerated.INEXACT_RESTORE.note(
+            f"{few(names, 5)} will run again on the restored data; a task that is not safe to repeat may"
+            " fail or add data twice"
         )
 
 

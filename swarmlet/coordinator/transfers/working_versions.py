@@ -62,18 +62,14 @@ def version_warnings(cluster: ClusterState, application: Application) -> Iterato
         name, current = row.spec.own_name, cluster.workloads[row.workload_id]
         runs = (cluster.workloads[one] for one in cluster.names.named(row.spec.name))
         if row.version != current.version:
-            yield (
-                Harmless.STATE.note(
-                    f"the backup contains version {row.version} of {name}, because the deployment of version"
-                    f" {current.version} has not succeeded so far"
-                )
+            yield Harmless.STATE.note(
+                f"the backup contains version {row.version} of {name}, because the deployment of version"
+                f" {current.version} has not succeeded so far"
             )
         elif _is_unfinished(row):
-            yield (
-                Tolerated.PARTIAL_BACKUP.note(
-                    f"the backup contains version {row.version} of {name}, whose update has not finished;"
-                    " back up again after the update"
-                )
+            yield Tolerated.PARTIAL_BACKUP.note(
+                f"the backup contains version {row.version} of {name}, whose update has not finished;"
+                " back up again after the update"
             )
         elif any(run.created_ms > row.created_ms and run.spec.app == row.spec.app for run in runs):
             yield Harmless.STATE.note(f"the backup contains {name} as it was in its last successful run")

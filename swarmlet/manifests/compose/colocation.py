@@ -13,7 +13,7 @@ from swarmlet.manifests.compose.network_plan import find_clashes, is_partly_shar
 from swarmlet.manifests.compose.service import Service
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.losses import Loss, classify
-from swarmlet.manifests.values import parts_of, text_of
+from swarmlet.manifests.values import parts_of, text_of, truth_of
 from swarmlet.model.names import to_node_name
 from swarmlet.model.spec import MOST_LOCAL_NAMES, SERVICE_NAME, UNREACHABLE_NAME
 from swarmlet.model.warning_classes import Chosen
@@ -27,7 +27,7 @@ _TOO_MANY_NAMES: Final = (
 def is_spread(top: Mapping[str, Value], lost: list[Loss]) -> bool:
     """Return whether the services spread over nodes; ``lost`` gets what that means for their names."""
     choice = top.get("x-together")
-    if choice is not None and text_of(choice).lower() == "false":
+    if choice is not None and truth_of(choice) is False:
         text = (
             "is false, so the services are spread over nodes and can reach each other by name only on TCP "
             "ports. Unless nodes connect directly, connections between them need the coordinator"

@@ -8,7 +8,7 @@ from typing import Final
 
 from swarmlet.manifests.compose.service_keys import Form, with_form
 from swarmlet.manifests.document import Value
-from swarmlet.manifests.values import parts_of, text_of
+from swarmlet.manifests.values import parts_of, text_of, truth_of
 
 #: Keys whose empty value says something, and maps whose entries are keys too.
 _EMPTY_COUNTS: Final = frozenset({"build", "entrypoint", "test"})
@@ -25,7 +25,7 @@ def without_defaults(keys: Mapping[str, Value]) -> dict[str, Value]:
         text = text_of(value).lower()
         if name in _NESTED and parts_of(value):
             kept[name] = value._replace(content=without_defaults(parts_of(value)))
-        elif name in _SWITCHES and text in {"true", "yes", "y", "on"}:
+        elif name in _SWITCHES and truth_of(value):
             kept[name] = value._replace(content="true")
         elif not _is_default(name, value, text):
             kept[name] = value

@@ -9,7 +9,7 @@ from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.keys import is_external
 from swarmlet.manifests.document import Value
 from swarmlet.manifests.losses import Loss
-from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.manifests.values import items_of, parts_of, text_of, truth_of
 
 _BINDING: Final = "com.docker.network.bridge.host_binding_ipv4"
 #: Options of a network, with the values that change what its containers reach.
@@ -61,7 +61,7 @@ def _name(key: str, network: Value | None) -> str:
 
 def is_internal(network: Value | None) -> bool:
     """Return whether a network has no way in or out."""
-    return text_of(parts_of(network).get("internal")).lower() in {"true", "yes", "y", "on"}
+    return bool(truth_of(parts_of(network).get("internal")))
 
 
 def binding_address(networks: Sequence[Value | None]) -> str:

@@ -7,11 +7,10 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 
 from msgspec.structs import asdict, replace
 
-from swarmlet.manifests.deploy_file.domains import TRUTH
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.short_forms import published
-from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.manifests.values import items_of, parts_of, text_of, truth_of
 from swarmlet.model.address import ANY_IPV4
 from swarmlet.model.admission import ANYONE
 from swarmlet.model.spec import Port
@@ -142,7 +141,7 @@ def apply_port_options(
             {at: one for at, one in ports.items() if not one.is_udp},
             "a TCP port",
         )
-    for_all = TRUTH.get(text_of(public).lower())
+    for_all = truth_of(public)
     for target in items_of(public) if for_all is None else ():
         add_option(target, "from", ANYONE[0], ports, "true, or a port")
     for at in ports if public and for_all else ():

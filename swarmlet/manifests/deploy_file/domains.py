@@ -8,10 +8,8 @@ from typing import Final
 
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.domains import domain_of, normal_path
-from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.manifests.values import items_of, parts_of, text_of, truth_of
 
-#: The words of a file for true and false.
-TRUTH: Final = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 _SHAPE: Final = (
     "the value must be a name such as shop.example.com, or a mapping such as {name: shop.local, port: 80}"
 )
@@ -49,7 +47,7 @@ def _fields(entry: Value) -> dict[str, Value]:
     name = fields.get("name")
     if name is None or not isinstance(name.content, str):
         raise ValueError(_SHAPE)
-    exact = TRUTH.get(text_of(fields.get("exact")).lower(), False)
+    exact = bool(truth_of(fields.get("exact")))
     domain = domain_of(name.content, exact=exact)
     in_name = {"port": str(domain.port or ""), "path": "" if domain.path == "/" else domain.path}
     for key, text in in_name.items():

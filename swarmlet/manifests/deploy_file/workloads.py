@@ -28,13 +28,13 @@ from swarmlet.manifests.budget import (
     TooLargeError,
 )
 from swarmlet.manifests.deploy_file import backups
-from swarmlet.manifests.deploy_file.domains import TRUTH, with_domains
+from swarmlet.manifests.deploy_file.domains import with_domains
 from swarmlet.manifests.document import Fault, Value, spend_on
 from swarmlet.manifests.domains import with_domain_ports
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.short_forms import RESTARTS, folder_of, published, volume_of
 from swarmlet.manifests.validation import refusals, workload_spec
-from swarmlet.manifests.values import parts_of
+from swarmlet.manifests.values import TRUTH, parts_of
 from swarmlet.model.network_spec import Domain
 from swarmlet.model.spec import Folder, Port, Volume
 from swarmlet.model.workload_requests import MOST_WORKLOADS, NOT_IN_FILES, SubmitRequest

@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from swarmlet.manifests.budget import MOST_FAULTS
 from swarmlet.manifests.document import join
+from swarmlet.manifests.values import TRUTH
 from swarmlet.model.warning_classes import Harmless, Unasked, WarningText
 
 _QUANTITY: Final = re.compile(
@@ -24,7 +25,6 @@ _UNITS: Final[Mapping[str, float]] = {
     **{f"{unit}i": 1024**power for power, unit in enumerate("KMGTP", 1)},
 }
 _WHOLE: Final = re.compile(r"(-?[1-9][0-9]{0,17})\Z|0o?([0-7]{0,18})\Z")
-_TRUTH: Final = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 
 
 def _is_of_volumes(field_name: str) -> bool:
@@ -194,9 +194,9 @@ class Part(NamedTuple):
     def flag(self) -> bool:
         """Return a truth value, false by default."""
         text = self.text("false")
-        if text.lower() not in _TRUTH:
+        if text.lower() not in TRUTH:
             self.refuse(f"{text[:40]!r} is neither true nor false")
-        return _TRUTH.get(text.lower(), False)
+        return TRUTH.get(text.lower(), False)
 
     def choice(self, *known: str) -> str:
         """Return one of some words, by default the first."""

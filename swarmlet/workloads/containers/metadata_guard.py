@@ -20,6 +20,7 @@ from swarmlet.link.metadata_block import block_sources
 from swarmlet.model.spec import Network
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.engine_errors import GoneError
+from swarmlet.workloads.containers.networks import read_subnets
 from swarmlet.workloads.driver_protocol import Job
 from swarmlet.workloads.resources.grants import Grant
 
@@ -98,9 +99,7 @@ class MetadataGuard:
                 names = {container["HostConfig"]["NetworkMode"], *_networks_of(container)}
                 if not names.isdisjoint({"default", "bridge"}):
                     names |= {"bridge", "podman"}  # the names of the default network
-                networks = [one for one in await engine.ask("/networks") if one["Name"] in names]
-                configs = (one for net in networks for one in (net.get("IPAM") or {}).get("Config") or ())
-                return [config["Subnet"] for config in configs if config.get("Subnet")]
+                return read_subnets([one for one in await engine.ask("/networks") if one["Name"] in names])
         return []
 
     async def _follow_engine(self, started_in: Iterable[str] = ()) -> None:

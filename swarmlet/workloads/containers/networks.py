@@ -173,9 +173,15 @@ class ApplicationNetworks:
         network = await self._engine.ask(f"/networks/{name}")
         if not pool and LABEL_RANGE not in (network["Labels"] or {}):
             return None
-        replica = f"{assignment.spec.name}/{assignment.replica}"
+        return await self._take_address(name, assignment, pool or read_subnets([network])[0], reserved)
+
+    async def _take_address(
+        self, name: str, assignment: Assignment | None, pool: str, reserved: Collection[str]
+    ) -> str | None:
+        """Return a free address of ``pool`` for a replica, or without one for the socket helper."""
+        replica = "" if assignment is None else f"{assignment.spec.name}/{assignment.replica}"
         taken = await self._list_taken(name, assignment, replica)
-        address = address_of(replica, pool or read_subnets([network])[0], {*taken, *reserved})
+        address = address_of(replica, pool, {*taken, *reserved})
         if address and self._engine.podman:
             self._recent[name].append((address, replica))
         return address
@@ -198,23 +204,19 @@ class ApplicationNetworks:
         # Docker fixes no addresses where it chose the subnet, and takes the lowest. Podman goes round.
         if LABEL_RANGE not in (network["Labels"] or {}) and not (self._engine.podman and reserved):
             return None
-        replica = "" if assignment is None else f"{assignment.spec.name}/{assignment.replica}"
-        taken = await self.taken(app, assignment, replica)
-        address = address_of(replica, read_subnets([network])[0], {*taken, *reserved})
-        if address and self._engine.podman:
-            self._recent[self.name_of(app)].append((address, replica))
-        return address
+        return await self._take_address(self.name_of(app), assignment, read_subnets([network])[0], reserved)
 
     async def subnet(self, app: str) -> str:
         """Return the IPv4 subnet of an application's network."""
         subnets = read_subnets([await self._engine.ask(f"/networks/{self.name_of(app)}")])
         return next(subnet for subnet in subnets if ":" not in subnet)
 
-    async def taken(self, app: str, own: Assignment | None = None, replica: str = "") -> set[str | None]:
-        """Return the addresses of the containers in a network, except those of one replica."""
-        return await self._list_taken(self.name_of(app), own, replica)
+    async def taken(self, app: str) -> set[str | None]:
+        """Return the addresses of the containers in an application's network."""
+        return await self._list_taken(self.name_of(app), None, "")
 
     async def _list_taken(self, name: str, own: Assignment | None, replica: str) -> set[str | None]:
+        """Return the addresses of the containers in a network, except those of one replica."""
         endpoints = [
             container["NetworkSettings"]["Networks"].get(name) or {}
             for container in await containers_in(self._engine, name)

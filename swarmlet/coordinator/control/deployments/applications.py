@@ -174,12 +174,10 @@ def limited_neighbours(cluster: ClusterState, app: str, own_names: Collection[st
     for row in (cluster.workloads[item] for item in sorted(cluster.names.of_app(app)) if app):
         name = row.spec.own_name
         if not row.stopping and name not in own_names and cluster.people.is_limited(row.created_by):
-            yield (
-                Harmless.AS_BEFORE.note(
-                    f"{name}, which belongs to the restricted user {row.created_by.partition(':')[2]}, is"
-                    f" also in the app {app} and can reach its workloads; to prevent that, run  stratoswarm"
-                    f" stop {app}/{name}"
-                )
+            yield Harmless.AS_BEFORE.note(
+                f"{name}, which belongs to the restricted user {row.created_by.partition(':')[2]}, is"
+                f" also in the app {app} and can reach its workloads; to prevent that, run  stratoswarm"
+                f" stop {app}/{name}"
             )
 
 

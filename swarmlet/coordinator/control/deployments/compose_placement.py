@@ -115,10 +115,8 @@ def _replica_warnings(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> I
     """Yield a warning if replicas share one node though the cluster has several."""
     several = [spec.own_name for spec in specs if spec.together and spec.replicas > 1]
     if several and sum(node.state not in PAST for node in cluster.nodes.values()) > 1:
-        yield (
-            Harmless.DETAIL.note(
-                f"all replicas of {few(several, _NAMED)} run on the same node as the rest of their app, and"
-                " go down if that node fails. To spread them over nodes, add  x-together: false  at the top"
-                " of the file"
-            )
+        yield Harmless.DETAIL.note(
+            f"all replicas of {few(several, _NAMED)} run on the same node as the rest of their app, and"
+            " go down if that node fails. To spread them over nodes, add  x-together: false  at the top"
+            " of the file"
         )

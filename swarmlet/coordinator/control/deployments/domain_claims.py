@@ -120,11 +120,9 @@ def closed_paths(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec])
     for row in stopped_claimants(cluster, cluster.names.of_app(app) if places else ()):
         for domain in row.spec.domains or ():
             if row.spec.own_name not in names and domain.name in hosts and place_of(domain) not in places:
-                yield (
-                    Harmless.FAILS_OPENLY.note(
-                        f"{domain.name}{domain.path.rstrip('/')} returns error 503, because it is routed to"
-                        f" {row.spec.own_name}, which is stopped; to release the path, deploy with --prune"
-                    )
+                yield Harmless.FAILS_OPENLY.note(
+                    f"{domain.name}{domain.path.rstrip('/')} returns error 503, because it is routed to"
+                    f" {row.spec.own_name}, which is stopped; to release the path, deploy with --prune"
                 )
 
 
@@ -235,9 +233,7 @@ def replaced_labels(versions: Iterable[tuple[WorkloadSpec, WorkloadSpec]]) -> It
         kept = {(domain.name, domain.path) for domain in new.domains or ()}
         lost = {one.name for one in old.domains or () if one.implied and (one.name, one.path) not in kept}
         if lost and any(not domain.implied for domain in new.domains or ()):
-            yield (
-                Harmless.AS_WRITTEN.note(
-                    f"{new.own_name} loses {few(sorted(lost), 5)}, because  x-domain  replaces the domains"
-                    " from proxy labels and VIRTUAL_HOST. To keep them, list them in  x-domain  too"
-                )
+            yield Harmless.AS_WRITTEN.note(
+                f"{new.own_name} loses {few(sorted(lost), 5)}, because  x-domain  replaces the domains"
+                " from proxy labels and VIRTUAL_HOST. To keep them, list them in  x-domain  too"
             )

@@ -84,11 +84,9 @@ def host_warnings(
     for change, spec, row, _ in diffs:
         was_ipv4 = row and row.rollout.ipv4_version == row.version and change in NEW
         if was_ipv4 and (ports := [port.publish for port in spec.ports if port.publish and not port.address]):
-            yield (
-                Harmless.AS_WRITTEN.note(
-                    f"the published ports of {spec.own_name} are now also open on IPv6. To keep them IPv4"
-                    f" only, bind them to 0.0.0.0, as in  0.0.0.0:{ports[0]}:PORT"
-                )
+            yield Harmless.AS_WRITTEN.note(
+                f"the published ports of {spec.own_name} are now also open on IPv6. To keep them IPv4"
+                f" only, bind them to 0.0.0.0, as in  0.0.0.0:{ports[0]}:PORT"
             )
         folders = {from_root(folder.path): folder for folder in spec.folders or () if not folder.source}
         before = row or earlier.get(spec.name)
@@ -98,12 +96,10 @@ def host_warnings(
             key = key_of(spec, 0, volume)
             is_left = key not in copied and (row or cluster.homes.copies(key))
             if is_left and (folder := folders.get(from_root(volume.path))):
-                yield (
-                    Tolerated.OTHER_VOLUME.note(
-                        f"{spec.own_name} now mounts the host folder {folder.host_path or folder.name} at"
-                        f" {folder.path}. The data that it wrote to that path stays in the volume"
-                        f" {volume.name}, and is not copied"
-                    )
+                yield Tolerated.OTHER_VOLUME.note(
+                    f"{spec.own_name} now mounts the host folder {folder.host_path or folder.name} at"
+                    f" {folder.path}. The data that it wrote to that path stays in the volume"
+                    f" {volume.name}, and is not copied"
                 )
     specs = [diff.spec for diff in diffs if diff.change is not Change.REMOVE]
     if copied or any(spec.backup for spec in specs):
@@ -113,11 +109,9 @@ def host_warnings(
         whole = cluster.whole
         allowing = [agent.facts for agent in whole.agents.values() if PRIVILEGED in agent.facts]
         if allowing and all(MAPS_ROOT in facts for facts in allowing):
-            yield (
-                Harmless.FAILS_OPENLY.note(
-                    "the container engine is rootless, so privileged containers get only the permissions of"
-                    " the engine's user. Bluetooth and most devices need an engine that runs as root"
-                )
+            yield Harmless.FAILS_OPENLY.note(
+                "the container engine is rootless, so privileged containers get only the permissions of"
+                " the engine's user. Bluetooth and most devices need an engine that runs as root"
             )
 
 
@@ -237,11 +231,9 @@ def ambiguous_folders(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> I
     for spec in (one for one in specs if one.replicas == 1 and one.mode is not Mode.DAEMON):
         for path in (one.host_path for one in spec.folders or () if one.host_path and not one.read_only):
             if len(nodes := possible_nodes(cluster, specs, spec, path)) > 1:
-                yield (
-                    Tolerated.HOST_FOLDERS.note(
-                        f"{few(nodes, 3)} all share the host folder {path}, and {spec.own_name} may start on"
-                        " any of them. Unless they use the same storage, pin the service with the constraint"
-                        "  node.hostname == NODE"
-                    )
+                yield Tolerated.HOST_FOLDERS.note(
+                    f"{few(nodes, 3)} all share the host folder {path}, and {spec.own_name} may start on"
+                    " any of them. Unless they use the same storage, pin the service with the constraint"
+                    "  node.hostname == NODE"
                 )
                 return

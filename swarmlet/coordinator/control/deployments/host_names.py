@@ -62,9 +62,7 @@ def still_connected(cluster: ClusterState, diffs: Iterable[Difference]) -> Itera
             continue
         before, after = ({network for network, _ in shared_names(one)} for one in (row.spec, spec))
         if before - after or (spec.names == () and row.spec.names != ()):
-            yield (
-                Harmless.AS_WRITTEN.note(
-                    f"{spec.own_name} leaves a shared network or name, but connections that are already open"
-                    f" continue; to close them, run  stratoswarm restart {shown_name(cluster, spec)}"
-                )
+            yield Harmless.AS_WRITTEN.note(
+                f"{spec.own_name} leaves a shared network or name, but connections that are already open"
+                f" continue; to close them, run  stratoswarm restart {shown_name(cluster, spec)}"
             )

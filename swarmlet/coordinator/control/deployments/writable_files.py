@@ -24,17 +24,13 @@ def warn_of_writable_files(cluster: ClusterState, diffs: Iterable[Difference]) -
         ]
         earlier = {from_root(one.path) for one in volumes if cluster.homes.copies(key_of(spec, 0, one))}
         if earlier:
-            yield (
-                Harmless.KEEPS_MORE.note(
-                    f"{spec.own_name} gets back the data that it wrote to {few(sorted(earlier), 3)} when that"
-                    " mount was last writable"
-                )
+            yield Harmless.KEEPS_MORE.note(
+                f"{spec.own_name} gets back the data that it wrote to {few(sorted(earlier), 3)} when that"
+                " mount was last writable"
             )
         if new := {from_root(one.path) for one in volumes} - earlier:
-            yield (
-                Harmless.AS_WRITTEN.note(
-                    f"from this version on, files that {spec.own_name} writes to {few(sorted(new), 3)} are"
-                    " persistent. The service starts with the deployed content, and files that it has"
-                    " written so far are not kept"
-                )
+            yield Harmless.AS_WRITTEN.note(
+                f"from this version on, files that {spec.own_name} writes to {few(sorted(new), 3)} are"
+                " persistent. The service starts with the deployed content, and files that it has"
+                " written so far are not kept"
             )

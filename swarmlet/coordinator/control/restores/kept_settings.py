@@ -54,9 +54,7 @@ def domain_warnings(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> Ite
             now, then = ({one.name for one in each.domains or ()} for each in (row.spec, spec))
             for verb, names in (("loses", now - then), ("gets back", then - now)):
                 if names:
-                    yield (
-                        Tolerated.INEXACT_RESTORE.note(
-                            f"{spec.own_name} {verb} the domain {few(sorted(names), 3)}, because its current"
-                            " domains do not work with the restored version"
-                        )
+                    yield Tolerated.INEXACT_RESTORE.note(
+                        f"{spec.own_name} {verb} the domain {few(sorted(names), 3)}, because its current"
+                        " domains do not work with the restored version"
                     )

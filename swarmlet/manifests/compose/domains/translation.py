@@ -18,11 +18,11 @@ from swarmlet.manifests.compose.domains.nginx_proxy import nginx_routes
 from swarmlet.manifests.compose.domains.routes import Container, Route
 from swarmlet.manifests.compose.domains.selection import Requests, choose, narrowed
 from swarmlet.manifests.compose.domains.traefik import is_enabled, traefik_routes
-from swarmlet.manifests.deploy_file.domains import TRUTH, written_out
+from swarmlet.manifests.deploy_file.domains import written_out
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.domain_validation import domain_faults, several_ports
 from swarmlet.manifests.losses import Loss
-from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.manifests.values import TRUTH, items_of, parts_of, text_of
 from swarmlet.model.network_spec import Domain
 from swarmlet.model.spec import Mode, Network, Together
 from swarmlet.model.workload import Kind
