@@ -30,7 +30,7 @@ _LONG_ID = "x" * 64
 #: Directories of every container that end with its program.
 _IN_MEMORY: Final = ("/dev", "/proc", "/run", "/sys")
 
-_OF_CONTAINERS: Final = ("image", "entrypoint", "user", "never_root", "directory", "mounts")
+_OF_CONTAINERS: Final = ("image", "entrypoint", "user", "never_root", "directory", "mounts", "read_only")
 
 
 def workload_spec(request: SubmitRequest, workload_id: str, app: str = "") -> WorkloadSpec:

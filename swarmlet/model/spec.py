@@ -495,6 +495,8 @@ class HostAccess(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 #: The source of a :class:`HostMount` that means the socket of the node's engine, whichever that is.
 ENGINE_SOCKET: Final = "/var/run/docker.sock"
+#: Stands for the number of a replica, with ``ContainerOptions.expand_index``.
+INDEX: Final = "$(SWARM_INDEX)"
 
 
 class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -537,6 +539,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         post_start: Commands that run in it after each start.
         pre_stop: Commands that run in it before it gets its stop signal.
         own_networks: Whether it reaches other applications only through the networks in its own ``names``.
+        expand_index: Whether the number of its replica replaces :data:`INDEX` in its variables and command.
     """
 
     entrypoint: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
@@ -602,6 +605,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     post_start: Hooks = ()
     pre_stop: Hooks = ()
     own_networks: bool = False
+    expand_index: bool = False
 
 
 def as_hashed(packed: bytes) -> bytes:
@@ -633,6 +637,7 @@ class Step(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         mounts: The paths at which its container has volumes, folders and scratch directories, each with its
             path in the workload; by default it has all of them, at the same paths.
         pushed: The image of the cluster that ``image`` names, if there is one.
+        read_only: Whether the root file system of its container is read-only; by default as the workload's.
     """
 
     name: Called = ""
@@ -648,6 +653,7 @@ class Step(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     directory: PathFromRoot | None = None
     mounts: Annotated[dict[PathFromRoot, PathFromRoot], limits(max_length=32)] | UnsetType = UNSET
     pushed: Annotated[Pushed | None, SET_BY_COORDINATOR] = None
+    read_only: bool | None = None
 
 
 class Condition(enum.StrEnum):

@@ -73,6 +73,7 @@ def _as_container(spec: WorkloadSpec, step: Step) -> WorkloadSpec:
     options = replace(
         options,
         never_root=options.never_root or step.never_root,
+        read_only=options.read_only if step.read_only is None else step.read_only,
         stdin=False,
         no_entrypoint=False,
         post_start=(),

@@ -26,10 +26,9 @@ KNOWN_EXCEPTIONS = {
     "PARTIAL_BACKUP": 5,
     "INEXACT_RESTORE": 8,
     "OTHER_IMAGE": 2,
-    "NO_ORDER": 2,
-    "PYTHON_PACKAGES": 11,
+    "NO_ORDER": 1,
+    "PYTHON_PACKAGES": 10,
     "PYTHON_STATE": 3,
-    "POD_IDENTITY": 8,
 }
 #: The commands print with a renderer, which also takes the warnings of other commands.
 COMMANDS = ("workloads/deploy.py", "workloads/run.py", "workloads/start_rm.py", "volume_backup.py")

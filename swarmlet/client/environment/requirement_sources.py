@@ -12,7 +12,7 @@ from swarmlet.client.deploy.wheel_files import normal_name
 from swarmlet.errors import usage_error
 from swarmlet.manifests.deploy_file.requirements import Locked, Requirements, requirements_of
 from swarmlet.manifests.deploy_file.script_metadata import MOST_SCRIPT_BYTES, metadata
-from swarmlet.model.warning_classes import Tolerated, WarningText
+from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
 
 #: The client is no package for nodes: where a module imports it, it travels as an own module.
 _CLIENT: Final = re.compile(r"swarmlet(?![\w.-])", re.IGNORECASE)
@@ -114,7 +114,7 @@ def _of_block(script: Path, warn: Callable[[WarningText], None]) -> Requirements
     except ValueError as fault:
         raise usage_error(f"{script}: {fault}", "correct the  # /// script  block of that file") from None
     if asked.warning:
-        warn(Tolerated.PYTHON_PACKAGES.note(asked.warning))
+        warn(Harmless.ADVICE.note(asked.warning))
     return asked if has_block(script) else None
 
 

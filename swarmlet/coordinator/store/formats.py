@@ -36,6 +36,8 @@ ADDED: Final[Mapping[str, int]] = {
     "ContainerOptions.post_start": 22,
     "ContainerOptions.pre_stop": 22,
     "ContainerOptions.own_networks": 22,
+    "ContainerOptions.expand_index": 22,
+    "Step.read_only": 22,
     "HostAccess.volumes": 22,
     "HostAccess.hooks": 22,
     "HostAccess.confined": 22,

@@ -10,7 +10,6 @@ from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.hooks import set_hooks
 from swarmlet.manifests.kubernetes.mounts import set_mounts
 from swarmlet.manifests.kubernetes.object_reader import Part
-from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.probes import set_health
 from swarmlet.manifests.kubernetes.variables import set_program
 from swarmlet.model.names import few
@@ -72,7 +71,7 @@ def _set_security(draft: Draft) -> None:
     draft.pod.spec.at("securityContext").check(tables.SECURITY)
     own = draft.container.at("securityContext").check(tables.SECURITY)
     user, group, not_root = (
-        _setting(draft.pod, draft.container, name) for name in ("runAsUser", "runAsGroup", "runAsNonRoot")
+        draft.pod.read_security(draft.container, name) for name in ("runAsUser", "runAsGroup", "runAsNonRoot")
     )
     if not_root.flag() and not user.is_given:
         draft.put("container.never_root", value=True, origin=not_root)
@@ -81,9 +80,11 @@ def _set_security(draft: Draft) -> None:
     if user.is_given:
         draft.put("user", f"{user.whole()}:{group.whole()}" if group.is_given else str(user.whole()), user)
     elif group.is_given:
-        group.warn(
-            Tolerated.POD_IDENTITY, "is ignored without runAsUser: the image decides the user and its group"
-        )
+        group.refuse("a group can be set only together with a user: add  runAsUser", "runAsGroup")
+    of_pod = draft.pod.spec.at("securityContext")
+    for further in (of_pod.at("fsGroup"), *of_pod.at("supplementalGroups").items()):
+        if further.is_given and further.text() != group.text():
+            draft.add("container.group_add", str(further.whole()), further)
     if own.at("readOnlyRootFilesystem").flag():
         draft.put("container.read_only", value=True, origin=own)
     for capability in own.at("capabilities", "add").items():
@@ -108,7 +109,7 @@ def _add_capability(draft: Draft, capability: Part) -> None:
 
 def set_dropped_capabilities(draft: Draft, steps: Sequence[Part]) -> None:
     """Drop the capabilities that a container and its steps all do without; only root has any."""
-    roots = [item for item in (draft.container, *steps) if _may_be_root(draft.pod, item)]
+    roots = [item for item in (draft.container, *steps) if draft.pod.may_be_root(item)]
     fields = [item.at("securityContext", "capabilities") for item in roots]
     wishes = [
         set(dropped_capabilities(item.at("drop").quiet().texts(), item.at("add").texts())) for item in fields
@@ -123,14 +124,3 @@ def set_dropped_capabilities(draft: Draft, steps: Sequence[Part]) -> None:
             )
     if common:
         draft.put("container.cap_drop", sorted(common), fields[0].at("drop"))
-
-
-def _may_be_root(pod: Pod, container: Part) -> bool:
-    user, not_root = (_setting(pod, container, name) for name in ("runAsUser", "runAsNonRoot"))
-    return not (pod.is_process or user.whole() or not_root.flag())
-
-
-def _setting(pod: Pod, container: Part, name: str) -> Part:
-    """Return a field of a container's ``securityContext``, or else of its pod's."""
-    own = container.at("securityContext", name)
-    return own if own.is_given else pod.spec.at("securityContext", name)

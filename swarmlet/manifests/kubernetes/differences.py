@@ -10,7 +10,7 @@ from typing import Final
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.objects import Pod
-from swarmlet.model.warning_classes import Harmless, Tolerated
+from swarmlet.model.warning_classes import Harmless
 
 #: The classes of runtimes that isolate a container no more than an engine's default one.
 _PLAIN_RUNTIMES: Final = frozenset({"crun", "nvidia", "runc"})
@@ -21,9 +21,9 @@ def warn_of_differences(pod: Pod) -> None:
     _of_order(pod)
     _of_deadlines(pod)
     _of_node(pod.spec)
+    _of_group(pod)
     for container in (*pod.containers, *pod.steps):
         _of_probes(container)
-        _of_group(pod, container)
         for port in container.at("ports").items():
             if port.at("hostPort") and port.at("hostIP").text() not in {"", "0.0.0.0"}:  # noqa: S104 - compared
                 port.at("hostIP").refuse("the port would open on all addresses of the node", "hostIP")
@@ -32,12 +32,9 @@ def warn_of_differences(pod: Pod) -> None:
             if (profile := owner.at("securityContext", name)).at("type").text() == "Localhost":
                 profile.refuse("the container would run with the engine's default profile instead", name)
     for owner in (pod.spec, *pod.containers, *pod.steps) if pod.is_process else ():
-        for field in filter(
-            None, map(owner.at, ("securityContext", "workingDir", "hostname", "hostAliases"))
-        ):
-            field.warn(
-                Tolerated.POD_IDENTITY,
-                "is ignored: this field applies only to containers, and this pod runs as a process",
+        for name in filter(owner.at, ("securityContext", "workingDir", "hostname", "hostAliases")):
+            owner.at(name).refuse(
+                "this field applies only to containers, and this pod runs as a process", name
             )
 
 
@@ -136,11 +133,11 @@ def _action(probe: Part) -> list[object]:
     return [probe.at(name).value for name in ("exec", "httpGet", "tcpSocket", "grpc")]
 
 
-def _of_group(pod: Pod, container: Part) -> None:
-    of_pod, own = pod.spec.at("securityContext"), container.at("securityContext")
-    wanted, group = of_pod.at("fsGroup"), own.at("runAsGroup") or of_pod.at("runAsGroup")
-    if wanted and wanted.text() != group.text() and not pod.is_process:
-        wanted.warn(
-            Tolerated.POD_IDENTITY,
-            "is ignored: volumes belong to the container's user, and runAsGroup sets its group",
+def _of_group(pod: Pod) -> None:
+    group = pod.spec.at("securityContext", "fsGroup")
+    users = {pod.read_security(container, "runAsUser").text() for container in (*pod.containers, *pod.steps)}
+    if group and len(users - {"0"}) > 1:
+        group.warn(
+            Harmless.FAILS_OPENLY,
+            "a volume belongs to one container's user, not to this group, so others may be denied access",
         )

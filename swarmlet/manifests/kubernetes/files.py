@@ -14,7 +14,7 @@ from swarmlet.manifests.kubernetes.names import DEFAULT, LAST_APPLIED, Key, Mani
 from swarmlet.manifests.kubernetes.object_reader import Remark, part_of
 from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.values import items_of, parts_of, text_of
-from swarmlet.model.warning_classes import Harmless, Tolerated
+from swarmlet.model.warning_classes import Harmless
 
 #: The beginning of an action of Helm's templates, outside comments.
 _ACTION: Final = re.compile(
@@ -32,8 +32,8 @@ _TOO_LARGE: Final = (
     "image"
 )
 _HOOK_AT_ONCE: Final = (
-    "this Helm hook is deployed together with the other objects, not before or after them; to keep the "
-    "order, use  helm install"
+    "this Helm hook is deployed together with the other objects, as by  kubectl apply; to keep the order, "
+    "use  helm install"
 )
 _HOOK_LEFT_OUT: Final = "is ignored: Helm runs this hook only for a test, a rollback or a deletion"
 _KUSTOMIZATION: Final = (
@@ -89,7 +89,7 @@ class Objects:
             is_needed = "install" in events or "upgrade" in events
             text = _HOOK_AT_ONCE if is_needed else _HOOK_LEFT_OUT
             notice = Fault(value.line, f"{key.kind[:63]}/{key.name[:63]}", text)
-            self.notices.append(classify(Tolerated.NO_ORDER if is_needed else Harmless.NO_EFFECT, notice))
+            self.notices.append(classify(Harmless.AS_ORIGINAL if is_needed else Harmless.NO_EFFECT, notice))
             if not is_needed:
                 return
         if key in self._values and key.name:

@@ -16,7 +16,7 @@ from swarmlet.manifests.kubernetes.objects import Pod
 from swarmlet.manifests.kubernetes.variables import downward
 from swarmlet.model.paths import is_in
 from swarmlet.model.spec import TMP_BYTES
-from swarmlet.model.warning_classes import Harmless, Tolerated
+from swarmlet.model.warning_classes import Harmless
 
 #: The folder in which a container has the volumes that only its steps mount.
 FOR_STEPS: Final = "/.steps"
@@ -92,12 +92,20 @@ def _keys(mount: _Mount, kind: str, name: Part) -> Iterator[tuple[Part, str, Par
         items = [mount.source._replace(value={"key": key, "path": key}) for key in keys]
     for item in items:
         if place := mount.place_of(item.at("path").required().text()):
-            mode = item.at("mode") or mount.source.at("defaultMode")
-            if not mode.quiet().whole(0o644) & 0o004:
-                mode.warn(
-                    Tolerated.POD_IDENTITY, "is ignored: other users of the container may read the file too"
-                )
+            _check_mode(mount, item.at("mode") or mount.source.at("defaultMode"), is_secret=kind == "Secret")
             yield item.at("key"), place, item
+
+
+def _check_mode(mount: _Mount, mode: Part, *, is_secret: bool) -> None:
+    """Refuse a private mode of a secret in a container that may have several users; warn of any other."""
+    if mode.quiet().whole(0o644) & 0o004:
+        return
+    if is_secret and mount.draft.pod.may_be_root(mount.draft.container):
+        mode.refuse(
+            "every user of the container could read the file: set  runAsUser, or remove the mode", "mode"
+        )
+    else:
+        mode.warn(Harmless.FAILS_OPENLY, "is ignored: a program that demands a private file will refuse it")
 
 
 def _file(mount: _Mount, place: str, content: bytes, item: Part) -> None:
@@ -201,7 +209,7 @@ def _ephemeral(mount: _Mount) -> None:
 
 def _claim(mount: _Mount) -> None:
     pod, sources, name = mount.draft.pod, mount.draft.sources, mount.source.at("claimName")
-    if pod.replicas > 1 or pod.key.kind == "DaemonSet":
+    if pod.has_peers:
         mount.source.refuse(
             "several replicas cannot share a volume: run one replica, or use a StatefulSet with "
             "volumeClaimTemplates to give each replica its own volume"
@@ -305,7 +313,7 @@ def _scratch(mount: _Mount) -> None:
             "each mount of this emptyDir would get separate files: mount it once, or use a claim"
         )
     if mount.entry.at("readOnly").flag():
-        mount.entry.at("readOnly").warn(Tolerated.POD_IDENTITY, "is ignored: an emptyDir is always writable")
+        mount.entry.at("readOnly").refuse("an emptyDir of one container is always writable", "readOnly")
     draft.add("scratch", mount.path, mount.entry)
     draft.mounted[mount.path] = mount.name, mount.sub_path
 

@@ -78,6 +78,11 @@ class Pod:
         return workload_name(self.key.name, "0" if self.key.kind == "StatefulSet" else "")
 
     @cached_property
+    def has_peers(self) -> bool:
+        """Whether the object asks for several pods."""
+        return self.replicas > 1 or self.key.kind == "DaemonSet"
+
+    @cached_property
     def mode(self) -> str:
         """The mode of its workloads."""
         policy = self.spec.at("restartPolicy").choice("Always", "OnFailure", "Never")
@@ -121,6 +126,16 @@ class Pod:
         if self.is_process:
             return "runs as a process"
         return "uses the host network" if self.spec.at("hostNetwork").flag() else ""
+
+    def read_security(self, container: Part, name: str) -> Part:
+        """Return a field of a container's ``securityContext``, or else of the pod's."""
+        own = container.at("securityContext", name)
+        return own if own.is_given else self.spec.at("securityContext", name)
+
+    def may_be_root(self, container: Part) -> bool:
+        """Return whether a container may start as root, and so run programs as several users."""
+        user, not_root = (self.read_security(container, name) for name in ("runAsUser", "runAsNonRoot"))
+        return not (self.is_process or user.whole() or not_root.flag())
 
     @cached_property
     def chooses_nodes(self) -> bool:

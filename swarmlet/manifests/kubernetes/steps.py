@@ -8,7 +8,7 @@ from swarmlet.manifests.kubernetes.containers import set_container
 from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.mounts import FOR_STEPS, set_scratch_limit
 from swarmlet.manifests.kubernetes.names import volume_name
-from swarmlet.model.warning_classes import Harmless, Tolerated
+from swarmlet.model.warning_classes import Harmless
 
 
 def set_steps(main: Draft) -> None:
@@ -22,13 +22,17 @@ def set_steps(main: Draft) -> None:
             **_subset(step.fields, "image", "command", "env", "secret_env", "user"),
             **_subset(options, "entrypoint", "directory", "never_root"),
         }
+        if options.get("read_only") != main.fields.get("container", {}).get("read_only"):
+            fields["read_only"] = "read_only" in options
+        if options.get("expand_index"):
+            main.put("container.expand_index", value=True, origin=container)
         if options.get("net_admin"):
             container.at("securityContext").refuse(
                 "an init container cannot change network settings: remove this capability", "capabilities"
             )
         for name in options.get("node_name_env", ()):
             main.add("container.node_name_env", name, container)
-        _warn_of_inherited(step, main)
+        _warn_of_limits(step, main)
         _share_files(step, main)
         mounts = {path: _shared_path(step, path, main) for path in step.mounted}
         main.add("before", fields if main.pod.is_process else fields | {"mounts": mounts}, container)
@@ -36,16 +40,11 @@ def set_steps(main: Draft) -> None:
         set_scratch_limit(main)
 
 
-def _warn_of_inherited(step: Draft, main: Draft) -> None:
-    """Warn where an init container asks for other settings than it gets from the first container."""
+def _warn_of_limits(step: Draft, main: Draft) -> None:
+    """Warn where an init container asks for other limits than it gets from the first container."""
     limits = step.container.at("resources", "limits")
     if step.fields.get("resources") not in (None, main.fields.get("resources")):
         limits.warn(Harmless.DETAIL, "is ignored: an init container uses the limits of the first container")
-    if len({draft.fields.get("container", {}).get("read_only") for draft in (step, main)}) > 1:
-        step.container.at("securityContext", "readOnlyRootFilesystem").warn(
-            Tolerated.POD_IDENTITY,
-            "an init container uses the readOnlyRootFilesystem setting of the first container",
-        )
 
 
 def _subset(fields: dict[str, Any], *names: str) -> dict[str, Any]:

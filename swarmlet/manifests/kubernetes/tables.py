@@ -304,7 +304,7 @@ PROBE: Final[Mapping[str, Row]] = {
 _OF_ENGINE: Final = _warned("the defaults of the node's container engine apply", "RuntimeDefault", "Default")
 SECURITY: Final[Mapping[str, Row]] = {
     "runAsUser": _kept("`user`; root needs a node whose owner allows it"),
-    "runAsGroup": _kept("the group of `user`"),
+    "runAsGroup": _kept("the group of `user`; it needs `runAsUser`"),
     "runAsNonRoot": _kept("`container.never_root`: an image that expects root gets another user"),
     "readOnlyRootFilesystem": _kept("`container.read_only`"),
     "capabilities": _kept(
@@ -315,11 +315,9 @@ SECURITY: Final[Mapping[str, Row]] = {
     "privileged": _refused(
         "privileged containers are not supported: mount individual devices from /dev with hostPath"
     ),
-    "supplementalGroups": _warned(
-        "a container has only its primary group, and the groups that own its devices"
-    ),
+    "supplementalGroups": _kept("`container.group_add`"),
     "windowsOptions": _refused("only Linux containers are supported"),
-    "fsGroup": _kept("volumes belong to the container's user; a warning, unless it is the `runAsGroup`"),
+    "fsGroup": _kept("`container.group_add`; volumes belong to the container's user"),
     "allowPrivilegeEscalation": _warned(
         "programs can never gain privileges, so sudo and setuid files do not work"
     ),

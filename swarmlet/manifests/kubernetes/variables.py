@@ -9,8 +9,9 @@ from typing import Final, NamedTuple
 from swarmlet.manifests.kubernetes.drafts import Draft
 from swarmlet.manifests.kubernetes.names import LAST_APPLIED
 from swarmlet.manifests.kubernetes.object_reader import Part
+from swarmlet.model.spec import INDEX
 from swarmlet.model.text import HIDDEN
-from swarmlet.model.warning_classes import Harmless, Tolerated
+from swarmlet.model.warning_classes import Harmless
 
 _REFERENCE: Final = re.compile(r"\$\$|\$\(([^()]{1,255})\)")
 _OF_METADATA: Final = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]\Z")
@@ -98,6 +99,12 @@ def _value_from(draft: Draft, source: Part) -> _Variable | None:
     is_left_out = draft.pod.is_process or "fieldRef" in options.without
     if source.at("fieldRef", "fieldPath").text() == "spec.nodeName" and not is_left_out:
         return _Variable("", source, is_node_name=True)
+    pod = draft.pod
+    if source.at("fieldRef", "fieldPath").text() == "metadata.name" and not (
+        pod.is_process or pod.key.kind == "Pod"
+    ):
+        draft.put("container.expand_index", value=True, origin=source)
+        return _Variable(f"{pod.key.name}-{INDEX}", source)
     text = downward(draft, source)
     return None if text is None else _Variable(text, source)
 
@@ -137,31 +144,31 @@ def _field_ref(draft: Draft, path: Part) -> str | None:
     if name in {"metadata.labels", "metadata.annotations"}:
         entries = sorted(metadata.at(name.removeprefix("metadata.")).labels().items())
         return "\n".join(f'{key}="{value}"' for key, value in entries if key != LAST_APPLIED)
-    if name == "metadata.name" and pod.key.kind == "StatefulSet" and pod.replicas > 1:
+    if name == "metadata.name" and pod.has_peers:
         path.refuse(
-            "all replicas get the same variables, so the pod name is not available: read $HOSTNAME in the "
-            "program instead",
+            "all pods would get the same name here: only a container's variables can have the pod's name",
             "fieldRef",
         )
         return None
-    if name == "metadata.name" and pod.key.kind not in {"Pod", "StatefulSet"}:
-        path.warn(
-            Tolerated.POD_IDENTITY,
-            f"has the same value ({pod.own_name}) in every pod; for each pod's own name, use $HOSTNAME",
-        )
     if (
         name in {"status.podIP", "status.podIPs"}
         and not is_left_out
         and not (pod.is_process or pod.spec.at("hostNetwork").flag())
     ):
-        path.warn(
-            Tolerated.POD_IDENTITY,
-            f"is {_ANY_ADDRESS}: a program can listen on that address, but must give other pods its "
-            "$HOSTNAME instead",
-        )
+        if pod.has_peers:
+            path.refuse(
+                "a pod's address is not known before it starts: use the pod's name for its peers, or "
+                f"{_ANY_ADDRESS} to listen on",
+                "fieldRef",
+            )
+        else:
+            path.warn(
+                Harmless.FAILS_OPENLY,
+                f"is {_ANY_ADDRESS}: the program can listen on that address, but others cannot connect to it",
+            )
         return _ANY_ADDRESS
     known = {
-        "metadata.name": pod.own_name,
+        "metadata.name": pod.key.name if pod.key.kind == "Pod" else f"{pod.key.name}-0",
         "metadata.namespace": pod.key.namespace,
         "spec.serviceAccountName": pod.spec.at("serviceAccountName").text("default"),
     }

@@ -11,11 +11,14 @@ engine, so such an engine forwards free ports of 127.0.0.1 to those ports that t
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
+
+from msgspec.structs import replace
 
 from swarmlet.model.paths import from_root
 from swarmlet.model.spec import (
+    INDEX,
     NETWORK_CAPABILITIES,
     ROOT_CAPABILITIES,
     TMP_BYTES,
@@ -78,7 +81,7 @@ def create_body(
         places: The user of the container, and its directories in memory.
         grant: The devices, directories and variables that it gets.
     """
-    spec = job.assignment.spec
+    spec = _expand_index(job.assignment.spec, job.assignment.replica)
     options = spec.container or ContainerOptions()
     env = {**offered(job.assignment, spec.port), **spec.env, **grant.secret_env, **grant.env}
     env |= dict.fromkeys(options.node_name_env, node.name) | variables(job.assignment, node)
@@ -107,6 +110,22 @@ def create_body(
         **({"StopSignal": spec.stop_signal} if spec.stop_signal else {}),
         **({"ExposedPorts": {target: {} for target in bindings}} if bindings else {}),
     }
+
+
+def _expand_index(spec: WorkloadSpec, number: int) -> WorkloadSpec:
+    """Return a specification with the number of a replica in its variables and command, if it asks for it."""
+    if not (spec.container and spec.container.expand_index):
+        return spec
+
+    def expand(texts: Iterable[str]) -> tuple[str, ...]:
+        return tuple(text.replace(INDEX, str(number)) for text in texts)
+
+    return replace(
+        spec,
+        command=expand(spec.command),
+        env=dict(zip(spec.env, expand(spec.env.values()), strict=True)),
+        container=replace(spec.container, entrypoint=expand(spec.container.entrypoint)),
+    )
 
 
 def in_network_of(body: dict[str, Any], container_id: str) -> dict[str, Any]:

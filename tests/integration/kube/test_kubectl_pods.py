@@ -23,11 +23,13 @@ spec:
     metadata: {labels: {app: db}}
     spec:
       terminationGracePeriodSeconds: 0
-      securityContext: {runAsNonRoot: true}
+      securityContext: {runAsNonRoot: true, fsGroup: 77}
       containers:
       - name: db
         image: IMAGE
-        command: [sh, -c, "echo $HOSTNAME $(id -u) >/tmp/index.html; exec httpd -f -p 7000 -h /tmp"]
+        env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]
+        command: [sh, -c]
+        args: ["echo $HOSTNAME $POD $(POD) $(id -u) $(id -G) >/tmp/index.html; exec httpd -f -p 7000 -h /tmp"]
         livenessProbe: {tcpSocket: {port: 7000}, periodSeconds: 1, timeoutSeconds: 20, failureThreshold: 60}
         readinessProbe: {exec: {command: [test, -f, /tmp/go]}, periodSeconds: 1, timeoutSeconds: 20}
 ---
@@ -65,7 +67,9 @@ def test_pods_have_their_names_and_users_and_are_ready_by_their_readiness_probe(
     with shell_image() as image:
         kubectl("apply", "-f", "-", stdin=OBJECTS.replace("IMAGE", image))
         wait_for("db-0 0/1 Running", "db-1 0/1 Running", "slow 0/1 Init:1/2")
-        eventually(lambda: page() == "db-1 65534\n", "the page of the other pod", deadline_s=60)
+        eventually(
+            lambda: page() == "db-1 db-1 db-1 65534 65534 77\n", "the page of the other pod", deadline_s=60
+        )
         kubectl("exec", "db-1", "--", "touch", "/tmp/go")
         wait_for("db-0 0/1 Running", "db-1 1/1 Running", "slow 0/1 Init:1/2")
         assert kubectl("logs", "slow", "-c", "first", "--tail", "2") == "two\nslow 0\n"

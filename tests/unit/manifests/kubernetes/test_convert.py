@@ -168,7 +168,6 @@ def test_a_source_that_is_null_is_not_that_of_a_volume() -> None:
 @pytest.mark.parametrize(
     ("pod", "words"),
     [
-        (workload(pod="securityContext: {runAsGroup: 5}"), "without runAsUser"),
         (workload(container="livenessProbe: {tcpSocket: {host: db, port: 1}}"), "connects to the pod itself"),
         (workload(pod="initContainers: [{name: b, image: b, restartPolicy: Always}]"), "starts after"),
         (workload(container="}, {name: b, image: b", spec="replicas: 2"), "cannot be spread over nodes"),
@@ -392,11 +391,16 @@ def test_without_limits_a_pod_keeps_only_its_gpus() -> None:
     assert only(web, without=["limits"]).resources == Resources(gpus=1)
 
 
-def test_a_pod_that_gets_another_name_than_kubectl_shows_is_warned_of() -> None:
-    named = "env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]"
-    (warning,) = converted(workload(container=named)).warnings
-    assert warning.text.startswith("has the same value (web) in every pod")
-    assert only(workload(container=named, kind="StatefulSet")).env["POD"] == "web-0"
+def test_a_pod_has_the_groups_that_it_names() -> None:
+    context = "securityContext: {runAsUser: 5, runAsGroup: 5, fsGroup: 6, supplementalGroups: [0, 5]}"
+    assert only(workload(pod=context)).container.group_add == ("6", "0")
+
+
+def test_an_init_container_has_its_own_setting_for_the_root_file_system() -> None:
+    closed = "securityContext: {readOnlyRootFilesystem: true}"
+    steps = f"initContainers: [{{name: a, image: a}}, {{name: b, image: b, {closed}}}]"
+    assert [step.read_only for step in only(workload(pod=steps)).before] == [None, True]
+    assert [step.read_only for step in only(workload(container=closed, pod=steps)).before] == [False, None]
 
 
 def test_two_kinds_cannot_have_one_name() -> None:

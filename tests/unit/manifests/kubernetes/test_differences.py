@@ -10,6 +10,7 @@ from swarmlet.manifests.kubernetes.files import Objects
 from tests.unit.manifests.kubernetes.objects import Object, converted, made, service, workload
 
 PROBE = "exec: {command: [ready]}"
+ADDRESS = "fieldRef: {fieldPath: status.podIP}"
 
 
 def warned(*objects: Object) -> list[str]:
@@ -29,7 +30,14 @@ def warned(*objects: Object) -> list[str]:
         ("Deployment", "pod", "%s", "activeDeadlineSeconds", "9", "null"),
         ("Deployment", "pod", "%s", "runtimeClassName", "nvidia", "swarmlet-process"),
         ("Deployment", "pod", "%s", "dnsPolicy", "ClusterFirstWithHostNet", "ClusterFirst"),
-        ("Deployment", "pod", "securityContext: {runAsUser: 5, runAsGroup: 5, %s}", "fsGroup", "6", "5"),
+        (
+            "Deployment",
+            "pod",
+            "securityContext: {%s}, initContainers: [{name: a, image: a, securityContext: {runAsUser: 5}}]",
+            "fsGroup",
+            "6",
+            "6, runAsUser: 5",
+        ),
         (
             "Job",
             "pod",
@@ -93,6 +101,8 @@ REQUIRED = (
             "affinity",
         ),
         ("Job", "container", "ports: [{containerPort: 80, hostPort: 80, hostIP: 127.0.0.1}]", "hostIP"),
+        ("Job", "pod", "securityContext: {runAsGroup: 5}", "runAsGroup"),
+        ("DaemonSet", "container", f"env: [{{name: IP, valueFrom: {{{ADDRESS}}}}}]", "fieldRef"),
         ("Job", "container", "lifecycle: {preStop: {httpGet: {port: 80}}}", "httpGet"),
     ],
 )
@@ -102,6 +112,28 @@ def test_a_field_that_changes_data_access_or_results_is_refused_unless_it_is_lef
     manifest = workload(kind=kind, **{place: text})
     assert [remark.offered for remark in converted(manifest).refusals] == [word]
     assert converted(manifest, without=[word]).is_ready
+
+
+@pytest.mark.parametrize(
+    ("mount", "source", "word"),
+    [
+        ("readOnly: true", "emptyDir: {}", "readOnly"),
+        ("", "secret: {secretName: keys, defaultMode: 256}", "mode"),
+        ("", "downwardAPI: {items: [{path: name, fieldRef: {fieldPath: metadata.name}}]}", "fieldRef"),
+    ],
+)
+def test_a_mount_that_would_allow_more_or_say_otherwise_is_refused(mount, source, word) -> None:
+    keys = made("Secret", "keys", "stringData: {a: b}")
+    mounts, volumes = (
+        f"volumeMounts: [{{name: v, mountPath: /v, {mount}}}]",
+        f"volumes: [{{name: v, {source}}}]",
+    )
+    manifest = workload(container=mounts, pod=volumes, spec="replicas: 2")
+    assert [remark.offered for remark in converted(manifest, keys).refusals] == [word]
+    assert converted(manifest, keys, without=[word]).is_ready
+    if word == "mode":  # a container that is not root has one user
+        manifest = workload(container=mounts, pod=f"{volumes}, securityContext: {{runAsUser: 5}}")
+        assert warned(manifest, keys) == ["defaultMode"]
 
 
 def test_a_claim_does_not_start_empty_in_place_of_existing_storage() -> None:

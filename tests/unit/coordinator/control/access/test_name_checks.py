@@ -69,7 +69,7 @@ PLAIN = {
     "ContainerOptions": """entrypoint init directory numbered never_root shm_mb hosts read_only net_admin
         sysctls ulimits pids scratch_mb scratch_on_disk scratch_from node_name_env
         stdin cap_drop soft_ulimits no_entrypoint file_capabilities dns dns_search dns_opt domain group_add
-        read_only_devices zone_files post_start pre_stop own_networks""",
+        read_only_devices zone_files post_start pre_stop own_networks expand_index""",
     "HostAccess": """privileged cap_add cap_drop security_opt device_cgroup_rules devices group_add namespaces
         mounts volumes hooks confined""",
     "Hook": "command user directory env privileged",
@@ -79,7 +79,7 @@ PLAIN = {
     "Folder": "path read_only host_path",
     "BackupPolicy": "command schedule timezone keep",
     "Pulled": "digest since_ms checked_ms tried trouble every timezone steps",
-    "Step": "name command env entrypoint user never_root directory mounts pushed",
+    "Step": "name command env entrypoint user never_root read_only directory mounts pushed",
     "PairingRequest": "on",
     "ApiPortRequest": "on address",
     "ReceiverRequest": "url",
