@@ -22,7 +22,7 @@ TEXTS = {str(path.relative_to(SOURCE)): path.read_text() for path in SOURCE.rglo
 KNOWN_EXCEPTIONS = {
     "CAPABILITIES": 9,
     "HOST_FOLDERS": 6,
-    "OTHER_VOLUME": 16,
+    "OTHER_VOLUME": 8,
     "PARTIAL_BACKUP": 5,
     "INEXACT_RESTORE": 8,
     "OTHER_IMAGE": 2,

@@ -247,14 +247,15 @@ def test_a_wider_or_narrower_mount_hides_no_data(srv: Path, home: Home, image: s
     assert on_node(home, "share", str(state)).returncode == 0
     (state / "db").write_text("old")
     file, own = f"{state}/db:/state/db", "./conf/a:/conf/a"
-    assert "app's changes do not reach the host folder" in deploy(f"{media}/tv:/data/tv", file, own)
+    assert "app's changes do not reach the host folder" in deploy(f"{media}/tv:/data/tv", file, own, code=2)
+    deploy(f"{media}/tv:/data/tv", file, own, "--without=volumes")
     home.stratoswarm_ok("exec", "arr", "--", "sh", "-c", "echo film > /data/tv/x; echo new > /state/db")
-    assert "stays in the volume conf-a" in deploy(f"{media}/tv:/data/tv", file, "./conf:/c", "--dry-run")
+    assert "stays in the volume conf-a" in deploy(f"{media}/tv:/data/tv", file, "./conf:/c", code=2)
     assert on_node(home, "share", str(media), f"{media}/tv/kids").returncode == 0
     for mount in (f"{media}:/data", f"{media}:/all", f"{media}/tv/kids:/data/tv/kids"):
         assert "which is now mounted at /data/tv." in deploy(mount, file, own, "--use-shared", code=2)
     assert on_node(home, "share", f"{media}/tv").returncode == 0
-    deploy(f"{media}/tv:/data/tv", file, own, "--use-shared")
+    deploy(f"{media}/tv:/data/tv", file, own, "--use-shared", "--without=volumes")
     wide = f"{media}:/data", f"{state}:/state", own
     refused = deploy(*wide, code=2)
     home.stratoswarm_ok(*printed(refused, "stratoswarm cp")[1:-1], str(state / "db"))
@@ -263,16 +264,17 @@ def test_a_wider_or_narrower_mount_hides_no_data(srv: Path, home: Home, image: s
     deploy(*wide)
 
 
-def test_apps_that_see_different_files_at_one_path_get_a_warning(srv: Path, home: Home, image: str) -> None:
-    def deploy(name: str, *options: str) -> str:
+def test_apps_that_see_different_files_at_one_path_are_refused(srv: Path, home: Home, image: str) -> None:
+    def deploy(name: str, *options: str, code: int = 0) -> str:
         service = f'image: "{image}", command: [sh, -c, "{STAY}"], volumes: ["{srv}/music:/music"]'
         done = home.stratoswarm("deploy", project(home, name, f"  {name}: {{{service}}}"), *options)
-        assert done.returncode == 0, done.stderr
+        assert done.returncode == code, done.stderr
         return done.stderr
 
     deploy("ripper")
+    assert "would not see what ripper wrote there" in deploy("player", code=2)
     assert "can still write" not in on_node(home, "share", f"{srv}/music").stderr
-    assert "deploy ripper with  --use-shared" in deploy("player", "--dry-run")
+    assert "deploy ripper with  --use-shared" in deploy("player", code=2)
     assert "does not see" not in deploy("ripper", "--use-shared") + deploy("player", "--dry-run")
     assert "can still write" in on_node(home, "share", f"{srv}/music:ro").stderr
 

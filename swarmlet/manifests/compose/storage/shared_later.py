@@ -13,7 +13,7 @@ from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
 from swarmlet.model.volume_paths import is_shortened, name_of
 from swarmlet.model.volumes import FolderCopy
-from swarmlet.model.warning_classes import Harmless, Tolerated
+from swarmlet.model.warning_classes import Chosen, Harmless
 
 _KEEPS_VOLUME: Final = (
     "still uses its volume and the data in it, although a node now shares {paths}. To copy the data into "
@@ -90,13 +90,13 @@ def shared_later(
 def _kept_by_others(
     mounts: Mapping[str, Sequence[Mount]], names: Mapping[str, str], paths: Paths, app: str
 ) -> Iterator[Loss]:
-    """Warn about each shared folder for which another app still writes to a volume."""
+    """Yield a loss for each shared folder for which another app still writes to a volume."""
     sources = {one.source: one for own in mounts.values() for one in own if one.is_path and not one.is_beside}
     for source, mount in sources.items():
         path = paths.whole(source)
         if paths.lent(app, path, names[source]) and (others := sorted(paths.apps_with_volume(path) - {app})):
             yield classify(
-                Tolerated.OTHER_VOLUME,
+                Harmless.STATE if paths.uses_shared else Chosen.WITHOUT,  # one of them has to move first
                 mount.where.fault(_KEPT_BY_OTHERS.format(apps=few(others, 5), path=path)),
             )
 
@@ -115,7 +115,7 @@ def _nested(
     """Return what becomes of volumes whose mount gives way to a wider or a narrower one.
 
     Under Compose the files would stay. Here nobody knows where they belong, so they are not copied: a shared
-    folder is refused until ``--no-copy`` names it, and another path gets a warning.
+    folder is refused until ``--no-copy`` names it, and another path until ``--without volumes``.
     """
     every = [(service, mount) for service, own in mounts.items() for mount in own]
     of_paths = [(service, one) for service, one in every if one.is_path and not is_of_system(one.source)]
@@ -131,9 +131,7 @@ def _nested(
         folder = None if mount.is_beside else paths.lent(app, paths.whole(mount.source), names[mount.source])
         fields = {"volume": volume.name, "at": volume.path, "service": f"{app}/{service}"}
         if folder is None:
-            notices.append(
-                classify(Tolerated.OTHER_VOLUME, mount.where.fault(_LACKS_NESTED.format(**fields)))
-            )
+            notices.append(classify(Chosen.WITHOUT, mount.where.fault(_LACKS_NESTED.format(**fields))))
             continue
         copies.append(FolderCopy(owner, volume.name, folder.name, folder.path))
         if not (paths.uses_shared and folder.path in paths.no_copy):

@@ -14,7 +14,7 @@ from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.values import parts_of, text_of
 from swarmlet.model.names import few
 from swarmlet.model.volume_paths import name_of
-from swarmlet.model.warning_classes import Tolerated
+from swarmlet.model.warning_classes import Chosen, Harmless
 
 #: Most volumes that one notice names.
 _NAMED: Final = 5
@@ -71,15 +71,18 @@ def unshared(volumes: Iterable[Value], paths: Paths, app: str) -> Iterator[Loss]
     meant = [
         name
         for name in names
-        if (ours := name_of(text_of(name))) in taken or (taken and _words(app) not in _words(ours))
+        if (own_name := name_of(text_of(name))) in taken or (taken and _words(app) not in _words(own_name))
     ]
     if meant:
+        ours = {name_of(text_of(name)) for name in meant}
+        misses_data = any(name in taken and not paths.has_volume(app, name) for name in ours)
         yield classify(
-            Tolerated.OTHER_VOLUME,
+            Chosen.WITHOUT if misses_data else Harmless.ADVICE,
             meant[0].fault(
                 f"does not share {few([*map(text_of, meant)], _NAMED)} with other apps, because each app has "
                 "separate volumes. To share files, combine the services into one Compose file with  include"
             ),
+            "volumes",
         )
 
 

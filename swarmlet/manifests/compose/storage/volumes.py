@@ -32,7 +32,7 @@ from swarmlet.model.names import few, to_node_name
 from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.volume_paths import free_name, name_of, unique_name
 from swarmlet.model.volumes import FolderCopy
-from swarmlet.model.warning_classes import Harmless, Tolerated
+from swarmlet.model.warning_classes import Chosen, Harmless, Tolerated
 from swarmlet.model.workload import MOST_VOLUMES
 
 #: Endings of names that files have, and folders do not.
@@ -299,9 +299,7 @@ class _Placing:
             listing = None if inside else self._paths.listing(mount.source)
             if listing is None:
                 why = f"{inside[0]} is mounted inside the folder" if inside else _IS_UNLISTED
-                self.lost.append(
-                    classify(Tolerated.OTHER_VOLUME, mount.where.fault(_IS_UNMOUNTED.format(why=why)))
-                )
+                self.lost.append(classify(Chosen.WITHOUT, mount.where.fault(_IS_UNMOUNTED.format(why=why))))
                 return copy
             parts["listing"] = _struct(mount.where, listing)
         return copy._replace(content=parts)
@@ -389,7 +387,7 @@ class _Placing:
             self.lost.append(Difference.PLAIN_FILE.at(mount.where, why))
         elif not (mount.read_only or mount.is_beside) and (around := self._paths.lent_around(mount.source)):
             self.lost.append(
-                classify(Tolerated.OTHER_VOLUME, mount.where.fault(_IS_NOT_SHARED.format(folder=around)))
+                classify(Chosen.WITHOUT, mount.where.fault(_IS_NOT_SHARED.format(folder=around)))
             )
         return "volume" if mount.source in self._written and not why else "file"
 
@@ -422,7 +420,7 @@ class _Placing:
             whole = self._paths.whole(path)
             self.lost.append(
                 classify(
-                    Tolerated.OTHER_VOLUME,
+                    Harmless.FAILS_OPENLY,
                     mount.where.fault(_IS_PARTIAL.format(names=few(names, _NAMED), whole=whole)),
                 )
             )
@@ -479,6 +477,8 @@ class _Placing:
             return f"no node shares {path}, and the app would lose access to its data in the volume {before}"
         if around := self._paths.lent_around(path):
             return f"a node shares {around}, but not {path} itself, so the app would not see the files in it"
+        if others := sorted(self._paths.apps_with_volume(path) - {self._app}):
+            return f"no node shares {path}, so the app would not see what {few(others, _NAMED)} wrote there"
         if self._has_files_here(mount, path):
             return f"no node shares {path}, so the app would not see the files in that folder on this machine"
         return ""
@@ -490,7 +490,7 @@ class _Placing:
         """Yield one notice for all volumes that begin otherwise than their paths let expect."""
         for row, told, alone, several in (
             (Harmless.AS_ORIGINAL, self._missing, *_ARE_MISSING),
-            (Tolerated.OTHER_VOLUME, self._unlent, *_ARE_UNLENT),
+            (Harmless.AS_ORIGINAL, self._unlent, *_ARE_UNLENT),
             (Harmless.AS_BEFORE, self._unseen, *_ARE_UNSEEN),
         ):
             paths = [*dict.fromkeys(entry.path for entry in told)]

@@ -12,7 +12,7 @@ from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.names import to_node_name
-from swarmlet.model.warning_classes import Tolerated
+from swarmlet.model.warning_classes import Chosen
 
 _DECLARED: Final = (
     "does not mount volumes that only the image of {other} declares: list their paths in that service's  "
@@ -58,7 +58,7 @@ def with_volumes_from(
             elif not every[other]:
                 faults.append(entry.fault(f"volumes_from {_DECLARED.format(other=other)}"))
             else:
-                lost.append(classify(Tolerated.OTHER_VOLUME, entry.fault(_DECLARED.format(other=other))))
+                lost.append(classify(Chosen.WITHOUT, entry.fault(_DECLARED.format(other=other))))
                 taken |= {posixpath.normpath(one.target): _taken(one, entry, other) for one in every[other]}
         own = {posixpath.normpath(mount.target) for mount in every[name]}
         every[name] += (mount for path, mount in taken.items() if path not in own)
