@@ -375,9 +375,10 @@ class Coordinator:
             *pin_notes(cluster),
         ]
         if any(row.spec.pod and not row.stopping for row in cluster.workloads.values()):
-            from swarmlet.coordinator.kube import empty_services  # noqa: PLC0415 - most clusters have no pods
+            from swarmlet.coordinator.kube import empty_services, open_ingresses  # noqa: PLC0415 - only for pods
 
             notes += await empty_services.notes(self._services())
+            notes += await open_ingresses.find_notes(self._services())
         return notes
 
     async def _own_notes(self) -> list[Note]:

@@ -105,13 +105,13 @@ class Application:
         yield from (f"domain {url}" for url in urls if not comes_true(partial(answers, url), 30))
 
     def _runs(self, but: Collection[str] = ()) -> bool:
-        """Wait until all services run in other containers than ``but``; let the jobs succeed."""
+        """Wait until all services run, from other starts than ``but``; let the jobs succeed."""
 
         def all_run() -> bool:
             listed = self._engine.containers(filters={"label": LABEL_NAMES})
             ids = {one["Labels"][LABEL_NAMES].partition(" ")[0]: one["Id"] for one in listed}
             found = ((name, ids.get(to_node_name(name))) for name in (*self._services, *self._jobs))
-            self._ids = {name: container for name, container in found if container and container not in but}
+            self._ids = {name: one for name, one in found if one and not (but and self._start_of(one) in but)}
             for job in self._jobs & self._ids.keys():
                 with contextlib.suppress(docker.errors.APIError):
                     if "sleep" in self._run(job, "ps"):
@@ -119,6 +119,11 @@ class Application:
             return self._services.keys() <= self._ids.keys()
 
         return comes_true(all_run, 90)
+
+    def _start_of(self, container: str) -> str:
+        with contextlib.suppress(docker.errors.NotFound):
+            return str(self._engine.inspect_container(container)["State"]["StartedAt"])
+        return ""
 
     def _run(self, name: str, script: str) -> str:
         return str(
@@ -261,10 +266,11 @@ class Application:
             name: self._world.workload(to_node_name(name) or "")["spec"]["mode"] for name in self._services
         }
         ended = [self._ids[name] for name, mode in modes.items() if self._folders(name) and mode != "batch"]
+        starts = [*map(self._start_of, ended), ""]
         for container in ended:
             with contextlib.suppress(docker.errors.APIError):
                 self._engine.kill(container)
-        if not self._runs(but=ended):
+        if not self._runs(but=starts):
             yield f"restart: {self._world.stratoswarm('ps', '-a').stdout}"
             return
         for name in self._services:

@@ -28,6 +28,7 @@ from swarmlet.signals import asking_to_end
 
 if TYPE_CHECKING:
     from swarmlet.coordinator.backups.restore import Restored
+    from swarmlet.coordinator.group.lost_changes import Withdrawn
 
 #: For so long nodes remember a removed node, and tell a coordinator that forgot the removal.
 GOSSIPED_MS = 7 * 86_400_000
@@ -219,15 +220,20 @@ def _describe_access(restored: Restored) -> Iterator[str]:
             f"- the API stays off, because this machine does not have its address {manifest.api};"
             " to turn it on: stratoswarm cluster api on ADDRESS"
         )
-    if restored.revoked:
+    yield from describe_withdrawn(restored.withdrawn, "the backup")
+
+
+def describe_withdrawn(withdrawn: Withdrawn, since: str) -> Iterator[str]:
+    """Yield lines that say who is kept out, because the changes after ``since`` are unknown."""
+    if withdrawn.revoked:
         yield (
-            f"- {restored.revoked} join token(s) were revoked; to add nodes:"
+            f"- {withdrawn.revoked} join token(s) were revoked; to add nodes:"
             " stratoswarm cluster create-join-token"
         )
-    if restored.suspended:
+    if withdrawn.suspended:
         yield (
-            "- all users are suspended, in case you removed one since the backup; check them with"
-            f"  stratoswarm users ls,  then:  stratoswarm users resume {' '.join(restored.suspended)}"
+            f"- all users are suspended, in case you removed one since {since}; check them with"
+            f"  stratoswarm users ls,  then:  stratoswarm users resume {' '.join(withdrawn.suspended)}"
         )
 
 

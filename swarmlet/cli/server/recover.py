@@ -9,6 +9,7 @@ from pathlib import Path
 from swarmlet.cli.numbers import instant
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
+from swarmlet.cli.server.backup import describe_withdrawn
 from swarmlet.cli.server.reexec import become_newest
 from swarmlet.cli.server.up_record import Record
 from swarmlet.cli.settings import load_cluster_settings
@@ -27,6 +28,11 @@ def add_recover(parser: Parser) -> None:
         "--confirm",
         metavar="CLUSTER",
         help="confirm with the cluster's name, instead of typing it at the prompt",
+    )
+    parser.add_argument(
+        "--keep-access",
+        action="store_true",
+        help="keep join tokens and users valid; use this only if this coordinator has every revocation",
     )
     parser.set_defaults(run=recover)
 
@@ -62,7 +68,8 @@ def recover(args: argparse.Namespace, render: Renderer) -> Exit:
         )
     _confirm(args.confirm, state.cluster, render)
     try:
-        go_on_alone(Path(directory), SystemClock(), copied_uid(f"{directory}/{coordinator_paths.NODE}"))
+        copied = copied_uid(f"{directory}/{coordinator_paths.NODE}")
+        withdrawn = go_on_alone(Path(directory), SystemClock(), copied, keep_access=args.keep_access)
     except SwarmletError as failure:
         if failure.code != Code.ALREADY_RUNNING:
             raise
@@ -70,6 +77,8 @@ def recover(args: argparse.Namespace, render: Renderer) -> Exit:
         hint = "stratoswarm down,  or  systemctl stop stratoswarm,  then run the same command again"
         raise usage_error(detail, hint) from None
     render.out(f"this machine is now the only coordinator of {state.cluster}")
+    for line in describe_withdrawn(withdrawn, instant(state.recorded_ms)):
+        render.say(line)
     first = "stratoswarm down, " if Record(directory).keeper() else ""  # up  may still run the node
     render.say(
         f"next: {first}stratoswarm up,  then add other coordinators with  stratoswarm cluster members add"

@@ -28,15 +28,12 @@ from swarmlet.coordinator.backups.archive_format import Manifest, UnusableError
 from swarmlet.coordinator.backups.key_encryption import unseal
 from swarmlet.coordinator.backups.wrapping import unwrapped
 from swarmlet.coordinator.group.identity import be_alone, machine_name
+from swarmlet.coordinator.group.lost_changes import Withdrawn, mark_restored
 from swarmlet.coordinator.host import api_address, lock, reach
 from swarmlet.coordinator.host.disk import sync
 from swarmlet.coordinator.host.exit_reason import forget_end
 from swarmlet.coordinator.sealing.authority_format import SealError
-from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.backup_copy import cluster_in, needed_content, volumes_on
-from swarmlet.coordinator.store.command import ACTOR
-from swarmlet.coordinator.store.commands import MarkRestored
-from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model import coordinator_paths
 from swarmlet.model.digest import sha256, sha256_hex
@@ -63,8 +60,7 @@ class Restored(NamedTuple):
         is_node_copied: Whether that node came out of the backup.
         missing: Number of missing files of images and workloads.
         has_api: False if the API was open at an address that this machine does not have.
-        revoked: Number of join tokens that the restore has revoked.
-        suspended: The names of the users that it has suspended.
+        withdrawn: The access that the restore has withdrawn.
     """
 
     manifest: Manifest
@@ -72,8 +68,7 @@ class Restored(NamedTuple):
     is_node_copied: bool
     missing: int
     has_api: bool = True
-    revoked: int = 0
-    suspended: tuple[str, ...] = ()
+    withdrawn: Withdrawn = Withdrawn()
 
 
 class Purpose(NamedTuple):
@@ -279,21 +274,8 @@ def _take_over(unpacked: Path, restored: Restored, purpose: Purpose) -> Restored
     """Let the unpacked cluster replace its coordinators: reached as before, and with no revocation undone."""
     manifest = restored.manifest
     has_api = reach.restore_reach(unpacked, reach.Reach(manifest.names or (), manifest.api or ""))
-    revoked, suspended = asyncio.run(_mark_restored(unpacked, purpose))
-    return restored._replace(has_api=has_api, revoked=revoked, suspended=suspended)
-
-
-async def _mark_restored(unpacked: Path, purpose: Purpose) -> tuple[int, tuple[str, ...]]:
-    """Record the restore in the database; return the number of revoked join tokens, and suspended users."""
-    own, keys = restores.read_restores(unpacked).own, Keys.open(unpacked).data
-    async with await Store.open(unpacked / archive_format.DATABASE, purpose.clock, keys) as store:
-        # The time stays that of the backup: the first start judges this machine's clock by the last record.
-        at_ms, number = await store.read(queries.recorded_ms), own.number if own else 0
-        result = await store.apply(
-            MarkRestored(at_ms=at_ms, actor=ACTOR, number=number, keep_access=purpose.keep_access)
-        )
-        people = await store.read(queries.people)
-    return len(result.tokens), tuple(person.name for person in people if person.suspended)
+    withdrawn = asyncio.run(mark_restored(unpacked, purpose.clock, keep_access=purpose.keep_access))
+    return restored._replace(has_api=has_api, withdrawn=withdrawn)
 
 
 def _brings_node(unpacked: Path, directory: Path) -> bool:

@@ -13,6 +13,7 @@ from swarmlet.coordinator.authority.restores import raise_number, read_restores
 from swarmlet.coordinator.group.group_store import open_group
 from swarmlet.coordinator.group.identity import be_alone, machine_name, read_own
 from swarmlet.coordinator.group.leadership import Leadership
+from swarmlet.coordinator.group.lost_changes import Withdrawn, mark_restored
 from swarmlet.coordinator.host import lock
 from swarmlet.coordinator.host.exit_reason import forget_end
 from swarmlet.coordinator.store import queries
@@ -63,11 +64,12 @@ def summary_of(directory: Path) -> Left:
     return Left(name, record, snapshot.recorded_ms, other_names, outranked_by)
 
 
-def go_on_alone(directory: Path, clock: Clock, copied_node: str = "") -> None:
+def go_on_alone(directory: Path, clock: Clock, copied_node: str, *, keep_access: bool) -> Withdrawn:
     """Make the coordinator in ``directory`` the only one, with all entries that it ever received.
 
     It outranks all others from then on. After an interruption it is either in its group as before, or alone.
     ``copied_node`` is the uid of this machine's node if that has a copy elsewhere, which then must end.
+    The others may have had later changes, so access is withdrawn as in a restore, unless ``keep_access``.
 
     Raises:
         SwarmletError: ``SWL-306`` if the coordinator runs; other errors if its files cannot be used.
@@ -82,8 +84,10 @@ def go_on_alone(directory: Path, clock: Clock, copied_node: str = "") -> None:
                     write_applied(db, applied._replace(voters=(identity.number,), standbys=()))
             asyncio.run(_apply_all(directory, clock))
         raise_number(directory, clock.wall_ms(), machine_name(), copied_node)
+        withdrawn = asyncio.run(mark_restored(directory, clock, keep_access=keep_access))
         be_alone(directory)
         forget_end(directory)
+    return withdrawn
 
 
 async def _apply_all(directory: Path, clock: Clock) -> None:

@@ -109,7 +109,8 @@ def test_files_outlive_their_first_disk_and_the_last_coordinator_can_go_on_alone
     assert "is called stratoswarm" in name.stderr
 
     assert three.members["three"].stop() == 0
-    three.stratoswarm_ok("cluster", "recover", "--confirm", "stratoswarm")
+    done = three.stratoswarm("cluster", "recover", "--confirm", "stratoswarm")
+    assert (done.returncode, "join token(s) were revoked" in done.stderr) == (0, True), done.stderr
     three.run("three")
     three.wait_state("pi", "ready")
     assert list(three.parts("three").values()) == ["leads"]

@@ -10,11 +10,14 @@ import msgspec
 import pytest
 
 from swarmlet.coordinator.domains.ingress_paths import ingress_paths
+from swarmlet.coordinator.kube.open_ingresses import list_open_ingresses
+from swarmlet.coordinator.kube.records import Record
 from swarmlet.coordinator.kube.views.nodes import address_of
 from swarmlet.coordinator.kube.writes import delayed_start
 from swarmlet.coordinator.state.domains import with_closed
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import SetDashboardDomain
+from swarmlet.manifests.kubernetes.names import key_of
 from swarmlet.model.network_spec import Domain, Proxy
 from swarmlet.model.proxy_workload import proxy_deployment
 from tests.unit.coordinator.kube.test_deploys import deploy, versions
@@ -164,3 +167,12 @@ async def test_an_ingress_that_clients_could_not_read_is_refused(
     async with kube_api(tmp_path) as kube:
         answer = await kube.send("POST", "Ingress", INGRESS | changes)
         assert (answer.status, words in answer.body["message"]) == (422, True), answer.body
+
+
+def test_a_stored_ingress_of_a_private_class_is_a_problem_while_its_host_is_open() -> None:
+    inner = thing("Ingress", "inner", spec={"rules": [RULE], "ingressClassName": "internal"})
+    records = {key_of(one): Record(manifest=one, created_ms=0) for one in (INGRESS, inner, SERVICE)}
+    (note,) = list_open_ingresses(records, {HOST})
+    assert f"Ingress inner admits clients from the internet at {HOST}" in str(note)
+    assert "the class internal may admit only some clients" in str(note)
+    assert not list(list_open_ingresses(records, {"other.example.com"}))
