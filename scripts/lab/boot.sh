@@ -23,6 +23,11 @@ cd "$machine/root"
 mount -t overlay -o "lowerdir=$machine/system/usr,upperdir=.usr/upper,workdir=.usr/work" usr usr
 mount --bind "$share" share
 mount -t proc proc proc
+# The kernel lets an agent mount /proc for a workload only if one mount of it is whole and writable, as on a real machine.
+install -d -m 700 .whole && mkdir -p .whole/proc && mount -t proc proc .whole/proc
+for unit in swarmlet stratoswarm; do
+  printf '[Service]\nReadWritePaths=/.whole/proc\n' | install -D -m 644 /dev/stdin "usr/lib/systemd/system/$unit.service.d/lab.conf"
+done
 mount --bind proc/sys proc/sys
 mount --bind proc/sys/net proc/sys/net
 mount -o remount,bind,ro proc/sys
