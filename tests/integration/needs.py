@@ -14,7 +14,7 @@ from typing import Any
 import docker
 
 from swarmlet.model.names import to_node_name
-from swarmlet.workloads.containers.identity import LABEL_NAMES
+from swarmlet.workloads.containers.identity import LABEL_APP, LABEL_NAMES
 from tests.integration import oracle, stand_ins
 from tests.integration.harness import World, eventually
 from tests.integration.stand_ins import PROBE, SHELL, Services, files_of
@@ -74,6 +74,14 @@ class Application:
     def differences(self, without: Collection[str]) -> Iterator[str]:
         """Let Compose create the containers too, and yield how those that run differ from them in silence."""
         project = stand_ins.configuration(self._folder)
+        ours = {
+            name: self._engine.inspect_container(self._ids[name])
+            for name in self._services.keys() & self._ids.keys()
+        }
+        specs = {name: self._world.workload(to_node_name(name) or "")["spec"] for name in ours}
+        if any(network.get("ipam") for network in project.get("networks", {}).values()):
+            self._world.stratoswarm_ok("stop", "--app", project["name"])  # Compose needs the same subnets
+            assert comes_true(lambda: not self._engine.networks(filters={"label": LABEL_APP}), 90)
         for kind, create in (
             ("networks", self._engine.create_network),
             ("volumes", self._engine.create_volume),
@@ -85,10 +93,9 @@ class Application:
         label = f"com.docker.compose.project={project['name']}"
         theirs = oracle.containers(self._engine, label, "com.docker.compose.service")
         notices = oracle.converted(min(self._folder.glob("*compose.y*ml"))).lost
-        for name in sorted(self._services.keys() & self._ids.keys()):
-            spec = self._world.workload(to_node_name(name) or "")["spec"]
+        for name in sorted(ours):
             expected = oracle.of_compose(self._engine.inspect_container(theirs[name]))
-            actual = oracle.of_ours(self._engine.inspect_container(self._ids[name]), spec)
+            actual = oracle.of_ours(ours[name], specs[name])
             yield from oracle.untold(name, expected, actual, notices, without)
 
     def domains(self, urls: Collection[str]) -> Iterator[str]:

@@ -122,6 +122,7 @@ def _programs(service: Mapping[str, Any]) -> Iterator[str]:
 def _root(services: Services, probe: Path) -> bytes:
     """Return a root file system with the programs and users that services name."""
     users = {name for service in services.values() for name in service.get("user", "").split(":")}
+    users |= {str(group) for service in services.values() for group in service.get("group_add", ())}
     names = list(enumerate(sorted({"app", *(name for name in users if name[:1].isalpha())} - {"root"}), 1200))
     numbered = [(0, "root"), *names]
     files = {path: _PROGRAM for service in services.values() for path in ("/bin/sh", *_programs(service))} | {

@@ -9,7 +9,13 @@ from typing import Final
 
 from swarmlet.manifests.compose.built_values import build_value
 from swarmlet.manifests.compose.differences import Difference
-from swarmlet.manifests.compose.network_plan import find_clashes, is_partly_shared, plan_networks
+from swarmlet.manifests.compose.network_plan import (
+    drop_aliases,
+    find_clashes,
+    is_partly_shared,
+    plan_networks,
+)
+from swarmlet.manifests.compose.networks import Joined
 from swarmlet.manifests.compose.service import Service
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.losses import Loss, classify
@@ -89,7 +95,7 @@ def connected(
     )
     faults += _unreachable(services)
     _follow_links(services, workloads)
-    members = {name: service.joined for name, service in services.items()}
+    members = _list_members(services)
     lost = next((service.lost for service in services.values()), [])
     planned = plan_networks(members, lost)
     faults += find_clashes(members, workloads)
@@ -101,6 +107,17 @@ def connected(
         if _is_daemon(workload)
         else _placed(workload, (name, *names[name]), services[name], planned.get(name, []))
         for name, workload in workloads.items()
+    }
+
+
+def _list_members(services: Mapping[str, Service]) -> dict[str, dict[str, Joined]]:
+    """Return the networks of each service, with only those aliases that it lacks in its other networks."""
+    everywhere = {name: {name} for name in services}
+    for other, name in (pair for service in services.values() for pair in service.plain_names):
+        everywhere.get(other, set()).add(name)
+    return {
+        name: {key: drop_aliases(network, everywhere[name]) for key, network in service.joined.items()}
+        for name, service in services.items()
     }
 
 

@@ -6,7 +6,7 @@ Any other gets its networks as written. That one network then has no name, and l
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from ipaddress import IPv4Address, IPv4Network
 from itertools import combinations
 from typing import Final
@@ -56,6 +56,16 @@ def plan_networks(members: Members, lost: list[Loss]) -> dict[str, list[Value]]:
             aliases = [alias for one in external for alias in _list_aliases(one)]
             planned[name].append(build_value(_first(joined).entry, {"aliases": aliases}))
     return planned
+
+
+def drop_aliases(network: Joined, names: Container[str]) -> Joined:
+    """Return a service's place in a network without the aliases that are among ``names``."""
+    parts = parts_of(network.entry)
+    if "aliases" not in parts:
+        return network
+    kept = [alias for alias in items_of(parts["aliases"]) if text_of(alias) not in names]
+    entry = network.entry._replace(content=parts | {"aliases": parts["aliases"]._replace(content=kept)})
+    return network._replace(entry=entry)
 
 
 def is_partly_shared(members: Members) -> bool:

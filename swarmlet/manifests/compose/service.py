@@ -100,6 +100,8 @@ class Service(Placement):
         self.socket: Value | None = None
         #: Further names under which services find each other, by service.
         self.names: defaultdict[str, list[str]] = defaultdict(list)
+        #: Those of them that are no aliases, and so hold in all networks; each after its service.
+        self.plain_names = set[tuple[str, str]]()
         #: The networks that it shares with other applications, each with its further names there.
         self.shared: dict[str, list[str]] = {}
         #: The networks that it joins, by their keys in the file.
@@ -490,7 +492,7 @@ class Service(Placement):
         """Keep the aliases; ``networks.py`` finds the networks of all services together."""
         for network in parts_of(value).values():
             for alias in items_of(parts_of(network).get("aliases")):
-                self._add_name(self._name, text_of(alias), alias)
+                self._add_name(self._name, text_of(alias), alias, is_alias=True)
 
     def _on_links(self, value: Value) -> None:
         """Depend on other services, and give them the names that this one calls them."""
@@ -500,9 +502,11 @@ class Service(Placement):
             if name:
                 self._add_name(service, name, entry)
 
-    def _add_name(self, service: str, name: str, value: Value) -> None:
+    def _add_name(self, service: str, name: str, value: Value, *, is_alias: bool = False) -> None:
         if re.search(HOSTNAME, name):
             self.names[service].append(name)
+            if not is_alias:
+                self.plain_names.add((service, name))
         else:
             self._lose(value, Difference.HOST_NAME)
 

@@ -69,7 +69,8 @@ def engine() -> Iterator[docker.APIClient]:
     with contextlib.closing(docker.APIClient(version="auto")) as client:
         yield client
         for container in client.containers(all=True):
-            client.remove_container(container, force=True, v=True)
+            with contextlib.suppress(docker.errors.NotFound):  # a helper removes itself
+                client.remove_container(container, force=True, v=True)
         client.prune_networks()
 
 

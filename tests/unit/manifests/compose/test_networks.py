@@ -7,6 +7,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.model.workload import MOST_NAMES
+from swarmlet.workloads.containers.separate_networks import list_names
 from tests.unit.manifests.compose.test_to_deploy_file import one, read_all
 
 PROXY = "proxy: {external: true}"
@@ -42,6 +43,18 @@ def test_a_network_that_other_projects_can_join_gives_a_service_its_names_there(
 ) -> None:
     workloads, _, wrong = read_all(f"services: {{web: {{image: web, {service}}}}}\nnetworks: {{{networks}}}")
     assert (workloads["web"].names, wrong) == (names, [])
+
+
+def test_only_an_alias_is_limited_to_its_network() -> None:
+    workloads, _, _ = read_all("""
+services:
+  web: {image: a, container_name: front, networks: {a: {aliases: [web, front, site, linked]}, b: }}
+  db: {image: a, links: ["web:linked"], networks: [b]}
+networks: {a: , b: {internal: true}}
+""")
+    together = workloads["web"].together
+    names = {network.name: {*list_names(together, network)} for network in together.networks}
+    assert (names["a"] - names["b"], names["b"]) == ({"site"}, {"web", "front", "linked"})
 
 
 def test_aliases_beyond_the_limit_of_names_do_not_refuse_the_file() -> None:
