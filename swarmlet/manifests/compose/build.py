@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 from swarmlet.manifests.document import Value
-from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of
+from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of, truth_of
 
 #: Keys with one value, and keys with several, by the option for each.
 _ONE: Final = {"network": "--network", "shm_size": "--shm-size", "target": "--target"}
@@ -64,9 +64,9 @@ def build_of(value: Value, variables: Mapping[str, str], lose: Callable[[Value],
             for key, item in pairs_of(entry):
                 text = text_of(item) if item.content is not None else variables.get(key)
                 options += [] if text is None else [_SEVERAL[name], f"{key}={text}"]
-        elif name == "no_cache" and text_of(entry) == "true":
+        elif name == "no_cache" and truth_of(entry):
             options.append("--no-cache")
-        elif name not in _SILENT and not name.startswith("x-") and text_of(entry) != "false":
+        elif name not in _SILENT and not name.startswith("x-") and truth_of(entry) is not False:
             lose(entry)
     return Build(
         value,

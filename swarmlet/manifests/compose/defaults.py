@@ -37,4 +37,4 @@ def _is_default(name: str, value: Value, text: str) -> bool:
         return value.content is None or not (name in _EMPTY_COUNTS or name.startswith("x-"))
     if name in _ZERO_IS_UNSET:
         return re.fullmatch(r"0[0.]{0,9}[a-z]{0,3}", text) is not None
-    return name in _SWITCHES and text in {"false", "no", "n", "off"}
+    return name in _SWITCHES and truth_of(value) is False

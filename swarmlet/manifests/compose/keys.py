@@ -1,7 +1,7 @@
 """Which keys Compose knows, so that a misspelt one is told instead of left out. Pure.
 
 The keys are those of the Compose Specification and of its earlier forms. One that is like none of them may be
-of a newer form: it is left out with a warning, as others without a counterpart are.
+of a newer form: ``--without`` leaves it out, as it does others without a counterpart.
 """
 
 from __future__ import annotations
@@ -14,9 +14,11 @@ from typing import Final
 
 from swarmlet.config.parse import near_miss
 from swarmlet.manifests.budget import MOST_FAULTS
+from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.service_keys import KEYS
 from swarmlet.manifests.document import Fault, Value
-from swarmlet.manifests.values import parts_of, text_of
+from swarmlet.manifests.losses import Loss
+from swarmlet.manifests.values import items_of, parts_of, truth_of
 
 _TOP: Final = "configs include models name networks secrets services version volumes"
 _SERVICE: Final = " ".join(name for name in KEYS if not name.startswith("x-"))
@@ -32,6 +34,37 @@ _INSIDE: Final[Mapping[str, str]] = {
     "deploy.resources.reservations": "cpus devices generic_resources memory",
     "deploy.restart_policy": "condition delay max_attempts window",
     "deploy.update_config": "delay failure_action max_failure_ratio monitor order parallelism",
+}
+_GRANT: Final = "gid mode source target uid"
+_HOOK: Final = "command environment privileged user working_dir"
+#: The keys of further maps, whose readers look only for those that they know; ``*`` is each entry.
+_LOOKED_UP: Final[Mapping[str, str]] = {
+    "services.*.configs.*": _GRANT,
+    "services.*.depends_on.*": "condition required restart",
+    "services.*.devices.*": "permissions source target",
+    "services.*.env_file.*": "format path required",
+    "services.*.logging": "driver options",
+    "services.*.networks.*": (
+        "aliases driver_opts gw_priority interface_name ipv4_address ipv6_address link_local_ips mac_address"
+        " priority"
+    ),
+    "services.*.ports.*": "app_protocol host_ip mode name protocol published target",
+    "services.*.post_start.*": _HOOK,
+    "services.*.pre_stop.*": _HOOK,
+    "services.*.secrets.*": _GRANT,
+    "services.*.ulimits.*": "hard soft",
+    "services.*.volumes.*": "bind consistency image read_only source target tmpfs type volume",
+    "services.*.volumes.*.bind": "create_host_path propagation recursive selinux",
+    "services.*.volumes.*.tmpfs": "mode size",
+    "services.*.volumes.*.volume": "labels nocopy subpath",
+    "configs.*": "content environment external file labels name template_driver",
+    "networks.*": "attachable driver driver_opts enable_ipv4 enable_ipv6 external internal ipam labels name",
+    "networks.*.external": "name",
+    "networks.*.ipam": "config driver options",
+    "networks.*.ipam.config.*": "aux_addresses gateway ip_range subnet",
+    "secrets.*": "driver driver_opts environment external file labels name template_driver",
+    "volumes.*": "driver driver_opts external labels name",
+    "volumes.*.external": "name",
 }
 #: What is called otherwise elsewhere.
 _MEANT: Final[Mapping[str, str]] = {
@@ -67,10 +100,30 @@ def _unknown_keys(root: Value) -> Iterator[tuple[str, str, Value]]:
     for service in parts_of(parts_of(root).get("services")).values():
         yield from _judged(service, _SERVICE)
         for place, names in _INSIDE.items():
-            inner: Value | None = service
-            for name in place.split("."):
-                inner = parts_of(inner).get(name)
-            yield from _judged(inner, names)
+            yield from (key for inner in _find_maps(service, place) for key in _judged(inner, names))
+    for place, names in _LOOKED_UP.items():
+        yield from (key for inner in _find_maps(root, place) for key in _judged(inner, names))
+
+
+def list_unread(root: Value) -> Iterator[Loss]:
+    """Yield a notice for each key that no reader would look at, with its word for ``--without``."""
+    if jobs := parts_of(root).get("jobs"):
+        yield Difference.UNKNOWN.at(jobs, key="jobs")
+    for place, names in _LOOKED_UP.items():
+        word = place.removeprefix("services.*.").partition(".")[0]
+        unknown = (key for inner in _find_maps(root, place) for key in _judged(inner, names))
+        yield from (Difference.UNKNOWN.at(value, key=word) for _, _, value in islice(unknown, MOST_FAULTS))
+
+
+def _find_maps(value: Value, place: str) -> list[Value]:
+    """Return the values at a place below a value; ``*`` in it is each entry of a list or a map."""
+    found = [value]
+    for name in place.split("."):
+        if name == "*":
+            found = [entry for one in found for entry in parts_of(one).values() or items_of(one)]
+        else:
+            found = [parts_of(one)[name] for one in found if name in parts_of(one)]
+    return found
 
 
 def _judged(value: Value | None, known: str) -> Iterator[tuple[str, str, Value]]:
@@ -93,4 +146,4 @@ def misspelt_extension(name: str) -> Iterator[str]:
 def is_external(value: Value | None) -> bool:
     """Return whether a volume or a network at the top of a file is made outside its project."""
     parts = parts_of(value)
-    return "external" in parts and text_of(parts["external"]) != "false"
+    return "external" in parts and truth_of(parts["external"]) is not False

@@ -17,7 +17,7 @@ from swarmlet.manifests.compose.keys import is_external
 from swarmlet.manifests.compose.networks import Joined, is_internal
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.losses import Loss
-from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.manifests.values import items_of, parts_of, text_of, truth_of
 from swarmlet.model.subnets import is_private_subnet
 
 #: The networks of each service, by their keys.
@@ -139,7 +139,7 @@ def _read_ranges(network: Joined, lost: list[Loss]) -> dict[str, Value]:
     if text_of(ipam.get("driver")) not in {"", "default"}:
         lost.append(Difference.SUBNET.at(ipam["driver"], key=_KEY))
     found: dict[str, Value] = {}
-    has_ipv6 = text_of(parts_of(network.definition).get("enable_ipv6")).lower() == "true"
+    has_ipv6 = truth_of(parts_of(network.definition).get("enable_ipv6"))
     for entry in items_of(ipam.get("config")):
         subnet = text_of(parts_of(entry).get("subnet"))
         if not found and is_private_subnet(subnet) and IPv4Network(subnet).prefixlen in _PREFIXES:

@@ -100,5 +100,5 @@ def unkept(service: Mapping[str, Value], networks: Sequence[Value | None]) -> It
                 yield Difference.NETWORK_OPTION.at(value, key="networks")
         if text_of(parts.get("driver")) not in {"", "bridge", "overlay"}:
             yield Difference.LAN.at(parts["driver"], key="networks")
-        elif "external" in parts and text_of(parts["external"]) != "false":
+        elif "external" in parts and truth_of(parts["external"]) is not False:
             yield Difference.EXTERNAL.at(parts["external"])

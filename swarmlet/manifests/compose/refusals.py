@@ -19,7 +19,10 @@ from swarmlet.model.warning_classes import Chosen, Harmless
 
 _OPTIONAL: Final = frozenset(name for name, key in KEYS.items() if key.optional)
 #: The words for ``without`` that a file may need although none of its services has such a key.
-_OF_TOP: Final = frozenset({"driver", "driver_opts", "external", "labels", "networks", "template_driver"})
+_OF_TOP: Final = frozenset({
+    "configs", "driver", "driver_opts", "external", "jobs", "labels", "networks", "secrets",
+    "template_driver", "volumes",
+})  # fmt: skip
 
 #: Programs that do nothing without the engine's socket.
 _HELPER_IMAGES: Final = r"(watchtower|ouroboros|autoheal|socket-proxy)([:@]|\Z)"

@@ -11,7 +11,7 @@ from typing import Final
 
 from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.document import Fault, Value
-from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.manifests.values import items_of, parts_of, text_of, truth_of
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.names import is_node_name, to_node_name
 from swarmlet.model.spec import CALLED
@@ -79,7 +79,7 @@ def secrets_of(
         parts = parts_of(entry)
         name = text_of(entry) or text_of(parts.get("source"))
         top = parts_of(top_secrets.get(name))
-        if text_of(top.get("external")) != "true":
+        if not truth_of(top.get("external")):
             lacks = (
                 f"this secret is not defined; add it to the top-level secrets:  {name}:"
                 f" {{file: ./{name}.txt}}"

@@ -31,7 +31,7 @@ from swarmlet.manifests.compose.service_keys import KEYS, Key
 from swarmlet.manifests.document import Value, spend_on
 from swarmlet.manifests.losses import classify
 from swarmlet.manifests.short_forms import scratch_megabytes, scratch_of
-from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of
+from swarmlet.manifests.values import items_of, pairs_of, parts_of, text_of, truth_of
 from swarmlet.model.compose_scalars import respelled
 from swarmlet.model.names import few
 from swarmlet.model.pulls import PULL
@@ -279,7 +279,7 @@ class Service(Placement):
             try:
                 loaded = self._load(str(path.content), text_of(parts_of(entry).get("format")) == "raw")
             except ValueError as fault:
-                if text_of(parts_of(entry).get("required")) != "false":
+                if truth_of(parts_of(entry).get("required")) is not False:
                     is_env = posixpath.normpath(text_of(path)) == ".env"
                     self._missing.needed(path, ".env" if is_env else "", str(fault))
                 continue
@@ -313,7 +313,7 @@ class Service(Placement):
                     step[_OF_STEPS[key]] = part
                 elif key == "environment":
                     step["env"] = part._replace(content=self._variables_of(part))
-                elif key == "privileged" and text_of(part) != "false":
+                elif key == "privileged" and truth_of(part) is not False:
                     self._on_privileged(part)
                 elif key not in {"per_replica", "privileged"}:
                     self._lose(part)
@@ -472,9 +472,9 @@ class Service(Placement):
                     f"{', '.join(filter(None, _CONDITIONS))}",
                 )
             self.after[name] = entry._replace(content=_CONDITIONS.get(condition, "started"), quoted=True)
-            if text_of(parts_of(entry).get("required")) == "false":
+            if truth_of(parts_of(entry).get("required")) is False:
                 self.optional.add(name)
-            if text_of(parts_of(entry).get("restart")).lower() == "true":
+            if truth_of(parts_of(entry).get("restart")):
                 self.restart_with[name] = entry
 
     def forget(self, services: Iterable[str]) -> None:
@@ -517,7 +517,7 @@ class Service(Placement):
         test = parts.pop("test", None)
         times = {"interval": "every_s", "timeout": "timeout_s", "start_period": "start_s"}
         self.image_health = None
-        if text_of(parts.pop("disable", None)) == "true":
+        if truth_of(parts.pop("disable", None)):
             return
         if test is None or test.content in (None, []):
             asked = {times[name]: self._time(parts[name]) for name in times if text_of(parts.get(name))}

@@ -20,7 +20,7 @@ from swarmlet.manifests.compose.domains.translation import explicit_domains, imp
 from swarmlet.manifests.compose.fields import Ask, ProjectContext
 from swarmlet.manifests.compose.host_access import KEYS
 from swarmlet.manifests.compose.interpolation import Missing, fill
-from swarmlet.manifests.compose.keys import misspelt
+from swarmlet.manifests.compose.keys import list_unread, misspelt
 from swarmlet.manifests.compose.ports import Taken, apply_port_options, with_free_ports
 from swarmlet.manifests.compose.refusals import services_among
 from swarmlet.manifests.compose.secrets import keep_secrets
@@ -185,6 +185,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         text_of(name) for fields in workloads.values() for name in items_of(parts_of(fields).get("secrets"))
     }
     used |= {text_of(one.get(key)) for one in explicit_domains(workloads) for key in ("certificate", "key")}
+    lost += list_unread(root._replace(content=top | {"services": root._replace(content=dict(running))}))
     typos = list(misspelt(root))
     places = {value.path for value in typos}
     return Converted(

@@ -112,6 +112,8 @@ class _Labels:
         if guard := self._guard_of(entry_points, _own(text_of(options.get("tls.options")).strip().lower())):
             return route.guarded(guard)
         names = _words(text_of(options.get("middlewares")))
+        if "middlewares" in options and not names:  # a variable may be missing
+            names = ["without a name"]
         for entry_point, before in self._of_entry_points:
             names += before[: _MOST_OPTIONS + 1] if entry_point in entry_points or not entry_points else ()
         if len(names) > _MOST_OPTIONS:

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple, Protocol
 
 from swarmlet.manifests.document import Value
 from swarmlet.manifests.files import LocalPaths, PathKind
-from swarmlet.manifests.values import parts_of, text_of
+from swarmlet.manifests.values import parts_of, text_of, truth_of
 from swarmlet.model.spec import Access, Listing, Volume
 from swarmlet.model.volumes import FolderCopy
 
@@ -211,7 +211,7 @@ def mount_of(entry: Value) -> Mount:
     parts = parts_of(entry)
     if parts:
         source, target = (text_of(parts.get(key)) for key in ("source", "target"))
-        read_only = text_of(parts.get("read_only")) == "true"
+        read_only = bool(truth_of(parts.get("read_only")))
     else:
         first, *others = text_of(entry).split(":")
         source, target = (first, others[0]) if others else ("", first)

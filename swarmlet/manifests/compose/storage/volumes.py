@@ -24,7 +24,7 @@ from swarmlet.manifests.compose.storage.volumes_from import with_volumes_from
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.files import PathKind
 from swarmlet.manifests.losses import Loss, classify
-from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.manifests.values import TRUTH, items_of, parts_of, text_of
 from swarmlet.model.container_setup import ZONE_FILES
 from swarmlet.model.folder_listing import MOST_ENTRIES
 from swarmlet.model.folders import share_command, why_closed
@@ -393,7 +393,7 @@ class _Placing:
 
     def _is_missed(self, mount: Mount) -> bool:
         """Return whether a path is not there although the file says that it has to be."""
-        is_needed = mount.option("bind", "create_host_path") == "false"
+        is_needed = TRUTH.get(mount.option("bind", "create_host_path").lower()) is False
         return is_needed and self._paths.kind(mount.source) is PathKind.MISSING and not self._has_data(mount)
 
     def _has_data(self, mount: Mount) -> bool:
@@ -553,7 +553,7 @@ class _Placing:
 def _is_not_copied(mount: Mount) -> bool:
     """Return whether an entry, in either form, asks for a volume without the files of the image."""
     options = ",".join(text_of(mount.where).split(":")[2:]).split(",")
-    return "nocopy" in options or mount.option("volume", "nocopy") == "true"
+    return "nocopy" in options or TRUTH.get(mount.option("volume", "nocopy").lower(), False)
 
 
 def _map(where: Value, **fields: str) -> Value:

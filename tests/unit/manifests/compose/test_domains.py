@@ -157,6 +157,7 @@ def test_a_certificate_may_be_a_secret_of_the_file() -> None:
             "middleware auth",
         ),
         (router(HOST, "routers.r.middlewares=tls@file", TO_HTTPS), "middleware tls@file"),
+        (router(HOST, "routers.r.middlewares="), "middleware without a name"),
         (
             router(HOST, "routers.r.middlewares=tls", TO_HTTPS, "middlewares.tls.basicauth.users=a"),
             "middleware tls",

@@ -19,7 +19,7 @@ from swarmlet.manifests.variables import NotSetError, filled, raw_variables, var
 from swarmlet.model.address import ANY_IPV4
 from swarmlet.model.spec import CALLED, MOST_PIDS, Condition, ContainerOptions, Mode, Network, Together
 from swarmlet.model.update_policy import OnFailure, Order
-from swarmlet.model.warning_classes import Harmless
+from swarmlet.model.warning_classes import Chosen, Harmless
 from swarmlet.model.workload import RestartPolicy
 from swarmlet.model.workload_requests import SubmitRequest
 from tests.unit.manifests.compose.test_assembly import Texts
@@ -481,6 +481,35 @@ def test_which_gpus_and_all_of_them_cannot_be_asked() -> None:
 def test_the_key_of_a_deploy_file_for_domains_is_refused_with_the_extension(key: str) -> None:
     _, _, wrong = read_all(f"services: {{web: {{image: web, {key}: shop.local}}}}")
     assert wrong == [f"1 services.web.{key} unknown Compose key; did you mean x-domain?"]
+
+
+@pytest.mark.parametrize(
+    ("service", "top", "meant"),
+    [
+        ("ports: [{target: 80, published: 80, hostip: 127.0.0.1}]", "", "host_ip"),
+        ("volumes: [{type: volume, source: d, target: /d, readonly: true}]", "volumes: {d: }", "read_only"),
+        ("networks: [back]", "networks: {back: {interal: true}}", "internal"),
+        ("volumes: [d:/d]", "volumes: {d: {extrenal: true}}", "external"),
+        ("depends_on: {db: {conditon: service_healthy}}", "", "condition"),
+    ],
+)
+def test_a_misspelt_key_inside_another_is_refused(service: str, top: str, meant: str) -> None:
+    _, _, (wrong,) = read_all(f"services: {{db: {{image: db}}, web: {{image: web, {service}}}}}\n{top}")
+    assert wrong.endswith(f"unknown Compose key; did you mean {meant}?")
+
+
+def test_a_key_that_nothing_reads_needs_the_option_without() -> None:
+    text = "services: {a: {image: a, ports: [{target: 80, published: 80, only: lan}]}}\njobs: {b: {}}"
+    lost = convert(read(text.encode())[0], AROUND, load, "shop").lost
+    assert {(one.key, one.row) for one in lost} == {("ports", Chosen.WITHOUT), ("jobs", Chosen.WITHOUT)}
+
+
+@pytest.mark.parametrize("yes", ["true", "True", "yes", "'on'"])
+def test_every_word_for_true_makes_a_mount_read_only(yes: str) -> None:
+    mount = f"{{type: volume, source: d, target: /d, read_only: {yes}}}"
+    root, _ = read(f"services: {{web: {{image: web, volumes: [{mount}]}}}}\nvolumes: {{d: }}".encode())
+    (web,) = parse_workloads(convert(root, AROUND, load, "shop").root)[0].workloads
+    assert web.volumes[0].read_only
 
 
 def test_a_misspelt_key_is_refused_with_the_one_that_was_meant_and_a_new_one_is_left_out() -> None:
