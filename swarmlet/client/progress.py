@@ -409,7 +409,7 @@ def _waits(item: WorkloadView) -> ChangeStatus | None:
             f"is waiting for free resources, and will then start automatically: {then}", End.THROUGH
         )
     if item.waits_for is WaitsFor.NODE:
-        said = f"is waiting for a node that is offline: {item.reason}"
+        said = f"is waiting for a node that is not ready: {item.reason}"
         is_lost = any(one.node_state is NodeState.DOWN for one in item.assignments)
         return ChangeStatus(said, End.HOMELESS, _PATIENCE_S[Obstacle.AWAY]) if is_lost else ChangeStatus(said)
     return ChangeStatus(f"cannot be placed on any node: {item.reason}", End.HOMELESS)

@@ -30,6 +30,18 @@ class Read(Message, frozen=True, tag="read"):
     name: bytes = b""
 
 
+class FindChange(Message, frozen=True, tag="find-change"):
+    """Asks when anything in a directory changed last."""
+
+    path: str
+
+
+class Changed(Message, frozen=True, tag="changed"):
+    """Answers :class:`FindChange`, in Unix milliseconds."""
+
+    at_ms: int
+
+
 class Write(Message, frozen=True, tag="write"):
     """Precedes the entries for an empty directory."""
 
@@ -94,7 +106,8 @@ class Raised(Message, frozen=True, tag="raised"):
 
 
 _EXCEPTIONS: Final = {kind.__name__: kind for kind in (ChangedError, OwnerError, RecursionError)}
-_Any = Read | Write | Examine | Examined | Exchange | Merge | Merged | Entry | Chunk | End | Raised
+_Request = Read | FindChange | Write | Examine | Exchange | Merge
+_Any = _Request | Changed | Examined | Merged | Entry | Chunk | End | Raised
 #: The most conflicts that an answer names for one directory.
 _MOST_CONFLICTS: Final = 6
 _DECODER: Final = msgspec.msgpack.Decoder(_Any)
@@ -149,12 +162,23 @@ def _chunks(read: Callable[[int], bytes]) -> Iterator[bytes]:
         yield message.data
 
 
+def _find_change_ns(root: str) -> int:
+    """Return the time of the last change below a directory, which no program can set back."""
+    newest = 0
+    for _, _, files, folder in os.fwalk(root):
+        times = (os.stat(name, dir_fd=folder, follow_symlinks=False).st_ctime_ns for name in files)
+        newest = max(newest, os.fstat(folder).st_ctime_ns, *times)
+    return newest
+
+
 def _answer(request: _Any, source: IO[bytes], sink: IO[bytes]) -> None:
     match request:
         case Read(path, in_use, _, name) if name:
             send_items(sink.write, file_items(path, name, in_use=in_use))
         case Read(path, in_use, covered):
             send_items(sink.write, directory_items(path, in_use=in_use, covered=covered))
+        case FindChange(path):
+            sink.write(packed(Changed(_find_change_ns(path) // 1_000_000)))
         case Write(path):
             sink.write(packed(End(write_directory(received_items(source.read), path))))
         case Examine(root, name):

@@ -21,10 +21,12 @@ from swarmlet.model.folder_listing import Found, Listed
 from swarmlet.system.engine_connection import request
 from swarmlet.transfer.copier_image import copier_image
 from swarmlet.transfer.copier_main import (
+    Changed,
     End,
     Examine,
     Examined,
     Exchange,
+    FindChange,
     Merge,
     Merged,
     Raised,
@@ -106,6 +108,11 @@ class Copier:
         send_items(gather, items)
         self._send(pending)
         return self.answer()
+
+    def find_change_ms(self, mount: int) -> int:
+        """Return when anything in a mount changed last, in Unix milliseconds."""
+        self._send(packed(FindChange(f"{_MOUNTS}/{mount}")))
+        return self._expect(Changed).at_ms
 
     def examine(self, mount: int, path: bytes) -> Found:
         """Return the entry of a mount at a path."""

@@ -91,7 +91,10 @@ def install(args: argparse.Namespace, render: Renderer, steps: Steps) -> int:
         try:
             render.say(sudo_login.log_in(caller, start.cluster, Api(socket_of(directory))))
         except SwarmletError as failure:
-            render.warn(f"commands need sudo, because logging in {caller.pw_name} failed: {failure.what}")
+            step = "; resume that user, and then repeat this command" * (failure.code == Code.USER_SUSPENDED)
+            render.warn(
+                f"commands need sudo, because logging in {caller.pw_name} failed: {failure.what}{step}"
+            )
         os.sync()  # people test a new service by pulling the plug
     installation.report(_UNDO)
     return Exit.DONE

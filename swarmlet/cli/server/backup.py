@@ -96,12 +96,9 @@ def backup(args: argparse.Namespace, render: Renderer) -> Exit:
 
     name = contexts.meant(args)
     if name != LOCAL:
-        detail = (
-            "a backup must be created on the coordinator's machine,"
-            f" but the context {name} is a remote cluster"
-        )
+        detail = f"a backup reads the coordinator's files, but the context {name} reaches only its API"
         raise usage_error(
-            detail, "run the command on that machine, or add  --data-dir  to back up a local cluster"
+            detail, "on the coordinator's machine, run the command with sudo, or add  --data-dir"
         )
     directory = _directory(args)
     become_newest(load_cluster_settings(args).config)

@@ -68,7 +68,12 @@ def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) 
     for sentence in about_clients(item.admits or {}):
         reporter.say(f"{item.name}: {sentence}")
     if is_new and item.network and item.network.node_ports:
-        reporter.say(f"{item.name} is also published on its nodes: {on_nodes(item.network)}")
+        is_open = any(
+            port.publish and not port.visitors and not is_loopback(port.address or "")
+            for port in item.spec.ports
+        )
+        clients = ", where anyone who reaches the node can connect" * is_open
+        reporter.say(f"{item.name} is also published on its nodes: {on_nodes(item.network)}{clients}")
     if item.unserved:
         return error(Code.PORT_NOT_OPEN, workload=item.name, ports=closed_ports(item.unserved))
     return None

@@ -64,6 +64,7 @@ class Adoption:
         if not self._containers:
             raise _no_project(request.app, every)
         specs = [workload.spec(workload.name, request.app) for workload in request.workloads]
+        self._refuse_taken_subnets(specs)
         self._found = tuple(self._images(spec for spec in specs if spec.name not in built))
         self._volumes = adopted(specs, self._containers)
         trees = tuple(volume.tree for volume in self._volumes)
@@ -81,6 +82,18 @@ class Adoption:
                     "these services of the Compose project will also be stopped, although they are not part"
                     f" of this deployment: {few(others, 5)}"
                 )
+            )
+
+    def _refuse_taken_subnets(self, specs: Iterable[WorkloadSpec]) -> None:
+        """Refuse while the project's own networks have the subnets that its file fixes."""
+        fixed = {
+            one.subnet for spec in specs if spec.together for one in spec.together.networks if one.subnet
+        }
+        taken = self._engine.list_subnets(self._containers[0].labels[PROJECT]) if fixed else {}
+        if names := sorted({taken[subnet] for subnet in taken.keys() & fixed}):
+            raise usage_error(
+                f"the app needs the same subnet as Docker Compose's network {names[0]}",
+                f"run  docker compose stop && docker network rm {' '.join(names)}  and try again",
             )
 
     @property
@@ -175,7 +188,10 @@ class Adoption:
             )
         for container in self._running:
             self._engine.start(container)
-        self._reporter.say(f"{self._app} is running in Docker Compose again, with its data unchanged")
+        state = (
+            "is running in Docker Compose again" if self._running else "is still stopped in Docker Compose"
+        )
+        self._reporter.say(f"{self._app} {state}, with its data unchanged")
         self._reporter.say(
             "to try again, deploy with  --adopt --replace  because a plain deploy would miss the data that "
             "is written under Docker Compose"

@@ -7,7 +7,7 @@ from swarmlet.client.api import Api
 from swarmlet.client.docker.compose_engine import ComposeEngine
 from swarmlet.client.docker.local_engine import engine_socket
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.manifests.compose.containers import PROJECT, containers_of
+from swarmlet.manifests.compose.containers import PROJECT
 from swarmlet.model.names import to_node_name
 from swarmlet.model.requests import DeployRequest
 from swarmlet.system import portable
@@ -47,8 +47,8 @@ def refuse_left_data(api: Api, request: DeployRequest) -> None:
 def _find_refusal(api: Api, request: DeployRequest, engine: ComposeEngine) -> SwarmletError | None:
     app = request.app
     mounting = [one for one in engine.containers() if one.mounts]
-    containers, projects = containers_of(app, mounting), engine.projects_with_volumes()
-    projects.update(one.labels[PROJECT] for one in mounting)
+    volumes = engine.list_volumes()
+    projects = {*(one["Labels"][PROJECT] for one in volumes), *(one.labels[PROJECT] for one in mounting)}
     # Compose drops the dots and blanks of a folder's name, which become hyphens here.
     alike = sorted(
         name for name in projects if (to_node_name(name) or "").replace("-", "") == app.replace("-", "")
@@ -61,17 +61,16 @@ def _find_refusal(api: Api, request: DeployRequest, engine: ComposeEngine) -> Sw
         for volume in api.volumes.list().items
         if volume.app == app or (not volume.app and volume.workload in names)
     ]
+    containers = [one for one in mounting if one.labels[PROJECT] in alike]
+    first = "" if containers else "run  docker compose up --no-start  and "
+    name = "" if app in map(to_node_name, alike) else f"-p {alike[0]} "
+    adopt = f"{first}add  {name}--adopt"
     if not uses_ms:
-        first = (
-            ""
-            if any(one.labels[PROJECT] in alike for one in mounting)
-            else "run  docker compose up --no-start  and "
-        )
-        name = "" if app in map(to_node_name, alike) else f"-p {alike[0]} "
-        adopt = f"{first}add  {name}--adopt"
         return error(Code.COMPOSE_HAS_DATA, app=app, data="data", how="empty", adopt=adopt)
-    # After an adoption that went well, the containers ended before the cluster first used the data.
-    if any(one.is_up or engine.ended_ms(one) > max(uses_ms) for one in containers):
-        how, adopt = "with the cluster's older data", "add  --adopt --replace"
-        return error(Code.COMPOSE_HAS_DATA, app=app, data="newer data", how=how, adopt=adopt)
+    # After an adoption that went well, Compose wrote nothing once the cluster had used the data.
+    own = [one for one in volumes if one["Labels"][PROJECT] in alike]
+    has_run = any(one.is_up or engine.ended_ms(one) > max(uses_ms) for one in containers)
+    if has_run or engine.find_change_ms(app, own) > max(uses_ms):
+        how = "with the cluster's older data"
+        return error(Code.COMPOSE_HAS_DATA, app=app, data="newer data", how=how, adopt=f"{adopt} --replace")
     return None

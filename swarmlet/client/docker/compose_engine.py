@@ -18,6 +18,7 @@ from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.manifests.compose.containers import PROJECT, Adopted, Container, Ran, image_that_ran
 from swarmlet.model.image_stores import is_containerd
 from swarmlet.model.paths import from_root
+from swarmlet.system import portable
 from swarmlet.system.engine_connection import RefusalError, request
 
 if TYPE_CHECKING:
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
 
 #: Seconds that the engine may be silent: a container may take an hour to end.
 _PATIENCE_S: Final = 3700.0
+_OF_COMPOSE: Final = quote(msgspec.json.encode({"label": [PROJECT]}))
 _Answer = TypeVar("_Answer")
 
 
@@ -37,14 +39,32 @@ class ComposeEngine:
 
     def containers(self) -> list[Container]:
         """Return the containers of all Compose projects."""
-        filters = quote(msgspec.json.encode({"label": [PROJECT]}))
-        return self._get(f"/containers/json?all=1&filters={filters}", list[Container])
+        return self._get(f"/containers/json?all=1&filters={_OF_COMPOSE}", list[Container])
 
-    def projects_with_volumes(self) -> set[str]:
-        """Return the projects that have named volumes, which outlive their containers."""
-        filters = quote(msgspec.json.encode({"label": [PROJECT]}))
-        volumes = self._get(f"/volumes?filters={filters}", dict[str, Any]).get("Volumes") or ()
-        return {volume["Labels"][PROJECT] for volume in volumes}
+    def list_volumes(self) -> list[dict[str, Any]]:
+        """Return the named volumes of all Compose projects, which outlive their containers."""
+        return self._get(f"/volumes?filters={_OF_COMPOSE}", dict[str, Any]).get("Volumes") or []
+
+    def list_subnets(self, project: str) -> dict[str, str]:
+        """Return the subnets of a project's networks, each with the name of its network."""
+        networks = self._get(f"/networks?filters={_OF_COMPOSE}", list[dict[str, Any]])
+        return {
+            config["Subnet"]: network["Name"]
+            for network in networks
+            if network["Labels"][PROJECT] == project
+            for config in (network.get("IPAM") or {}).get("Config") or ()
+            if config.get("Subnet")
+        }
+
+    def find_change_ms(self, app: str, volumes: Sequence[dict[str, Any]]) -> int:
+        """Return when a file in some volumes changed last, in Unix milliseconds; 0 if none is local."""
+        from swarmlet.transfer.engine_volumes import Mount, copier  # noqa: PLC0415 - other deployments only look
+
+        mounts = [Mount("volume", volume["Name"]) for volume in volumes if not volume.get("Options")]
+        if not (mounts and portable.IS_LINUX):  # the copier runs this very interpreter
+            return 0
+        with self.reading(), copier(self._path, f"swarmlet-{app}-looking", mounts, writes=False) as running:
+            return max(map(running.find_change_ms, range(len(mounts))))
 
     def ended_ms(self, container: Container) -> float:
         """Return the last end of a container in Unix milliseconds; before 1970 if it has never run."""
@@ -69,7 +89,7 @@ class ComposeEngine:
     @contextlib.contextmanager
     def readers(self, app: str, volumes: Sequence[Adopted]) -> Iterator[list[Callable[..., Iterator[Item]]]]:
         """Yield for each volume the function that reads it, which takes ``in_use``."""
-        from swarmlet.transfer.engine_volumes import copier  # noqa: PLC0415 - other deployments only look
+        from swarmlet.transfer.engine_volumes import copier  # noqa: PLC0415 - as above
 
         if not volumes:
             yield []

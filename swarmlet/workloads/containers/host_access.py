@@ -53,7 +53,7 @@ async def mount_volumes(engine: Engine, host: HostAccess, node: str) -> Grant:
     """Return the network shares and external volumes of a container; the engine mounts them at its start.
 
     Raises:
-        SwarmletError: ``SWL-555``: the engine does not have an external volume.
+        SwarmletError: ``SWL-507``: the engine does not have an external volume.
     """
     places = []
     for volume in host.volumes:
@@ -67,8 +67,8 @@ async def mount_volumes(engine: Engine, host: HostAccess, node: str) -> Grant:
                 body = {"Name": name, "Driver": "local", "DriverOpts": options}
                 await ask_engine(engine, "POST", "/volumes/create", body)
         elif await ask_engine(engine, "GET", f"/volumes/{name}") is None:
-            detail, hint = "the container engine has no volume with that name", f"docker volume create {name}"
-            raise error(Code.DEVICE_MISSING, device=volume.title, node=node, detail=detail, hint=hint)
+            detail = f"{node} has no volume {name}; for an empty one, run  docker volume create {name}  there"
+            raise error(Code.ENGINE_REFUSED, detail=detail)
         places.append(HostPath(name, volume.path, bind="ro" if volume.read_only else "rw"))
     return Grant(places=tuple(places))
 

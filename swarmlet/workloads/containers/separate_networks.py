@@ -90,8 +90,13 @@ class SeparateNetworks:
         for earlier in present:
             if find_overlap(network.subnet, read_subnets([earlier])):
                 await self._remove(earlier["Name"])
-        used = [*read_subnets(await self._engine.ask("/networks")), *interfaces.routed()]
-        if other := find_overlap(network.subnet, used):
+        for theirs in await self._engine.ask("/networks"):
+            if find_overlap(network.subnet, read_subnets([theirs])):
+                name = theirs["Name"]
+                raise _refuse_subnet(
+                    network, f"overlaps the network {name}", f"docker network rm {name},  or "
+                )
+        if other := find_overlap(network.subnet, interfaces.routed()):
             raise _refuse_subnet(network, f"overlaps {other}, which this node already uses")
 
     async def _remove(self, name: str) -> None:
@@ -103,6 +108,6 @@ class SeparateNetworks:
             await self._engine.ask(f"/networks/{name}", "DELETE")
 
 
-def _refuse_subnet(network: JoinedNetwork, why: str) -> SwarmletError:
-    detail = f"the subnet {network.subnet} of the network {network.name} {why}; choose another subnet"
+def _refuse_subnet(network: JoinedNetwork, why: str, step: str = "") -> SwarmletError:
+    detail = f"the subnet {network.subnet} of the network {network.name} {why}; {step}choose another subnet"
     return error(Code.ENGINE_REFUSED, detail=detail)

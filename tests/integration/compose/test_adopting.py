@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import shutil
 import subprocess
 import uuid
@@ -106,11 +107,42 @@ def test_a_project_is_adopted_or_goes_on_with_compose(world: World, tmp_path: Pa
             assert "unchanged" in world.stratoswarm_ok("deploy", str(folder))
             world.stratoswarm_ok("stop", "the-db")
             assert "--adopt" not in world.stratoswarm("deploy", str(folder), "--dry-run").stderr
+
+            # Only the files tell that Compose has run again, once its containers are gone.
+            compose("down", "--timeout", "1")
+            assert "--adopt" not in world.stratoswarm("deploy", str(folder), "--dry-run").stderr
+            compose("run", "--rm", "the_db", "sh", "-c", "echo later >>/named/list")
+            refused = world.stratoswarm("deploy", str(folder), "--dry-run").stderr
+            assert "run  docker compose up --no-start  and add  --adopt --replace" in refused
         finally:
             compose("down", "--volumes", "--timeout", "1")
             world.stratoswarm("stop", "the-db")
             for volume in world.ask("/v1/volumes")["items"]:
                 world.stratoswarm_ok("volume", "rm", volume["name"], "--yes")
+
+
+def test_a_project_with_a_fixed_subnet_is_adopted_after_the_printed_step(
+    world: World, tmp_path: Path
+) -> None:
+    (folder := tmp_path / f"shop{uuid.uuid4().hex[:8]}").mkdir()
+    networks = {"default": {"ipam": {"config": [{"subnet": "10.231.77.0/24"}]}}}
+    world.start_coordinator()
+    world.device("pi", token=world.token("--allow", "docker"))
+    world.wait_state("pi", "ready")
+    with shell_image() as image:
+        web = QUICK | {"image": image, "command": ["sleep", "600"], "stop_grace_period": "1s"}
+        file = {"services": {"web": web}, "networks": networks}
+        (folder / "docker-compose.yml").write_text(json.dumps(file))
+        subprocess.run(["docker-compose", "up", "-d"], cwd=folder, check=True)
+        try:
+            refused = world.stratoswarm("deploy", str(folder), "--adopt").stderr
+            step = re.search(r"run  docker (compose stop .*?)  and", refused)
+            assert step, refused
+            subprocess.run(["sh", "-ec", f"docker-{step[1]}"], cwd=folder, check=True)
+            world.stratoswarm_ok("deploy", str(folder), "--adopt")
+        finally:
+            world.stratoswarm("rm", folder.name, "--volumes", "--yes")
+            subprocess.run(["docker-compose", "down", "--timeout", "0"], cwd=folder, check=True)
 
 
 @contextlib.contextmanager

@@ -320,8 +320,7 @@ def test_shares_and_external_volumes_are_mounted_with_consent(app: App) -> None:
             {"web": {"volumes": ["old:/old"], "restart": "no"}},
             volumes={"old": {"external": True, "name": f"no-{app.name}"}},
         )
-        app.deploy("--privileged", "--detach")
-        eventually(lambda: "has no volume" in app.world.stratoswarm("why", "web").stdout, "the reason")
+        assert f"docker volume create no-{app.name}" in app.deploy("--privileged", works=False)
     finally:
         app.world.stratoswarm("rm", app.name, "--volumes", "--yes")
         eventually(lambda: not app.engine.containers(all=True, filters={"label": app.label}), "no user")

@@ -44,6 +44,7 @@ from swarmlet.coordinator.control.deployments.host_changes import (
     refuse_new_privileges,
     refuse_other_kind,
     refuse_subnets,
+    refuse_unpinned_volumes,
 )
 from swarmlet.coordinator.control.deployments.stored_specs import (
     Sealer,
@@ -198,6 +199,7 @@ async def planned(
         refuse_hidden_name(context, created.spec.name)
     old_pins.refuse(cluster, diffs)
     refuse_uncopied_schedules(cluster, specs)
+    refuse_unpinned_volumes(cluster, specs)
     refuse_offsite(context.access, (diff.spec for diff in diffs))  # also those that it would prune
     warnings += tuple(host_names.still_connected(cluster, diffs))
     warnings += tuple(host_warnings(cluster, request, diffs))

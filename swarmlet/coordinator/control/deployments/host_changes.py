@@ -226,6 +226,34 @@ def possible_nodes(
     return sorted(node.name for node in sharing if not unmet(constraints, node))
 
 
+def refuse_unpinned_volumes(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> None:
+    """Refuse a workload's first ``external`` volume, if several nodes could run it: only one has the data.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    for spec in (one for one in specs if one.mode is not Mode.DAEMON and _list_external(one)):
+        if any(_list_external(cluster.workloads[key].spec) for key in cluster.names.named(spec.name)):
+            continue
+        group = [one for one in specs if one is spec or (one.together and spec.together)]
+        constraints = tuple(constraint for one in group for constraint in demand_of(one).constraints)
+        engines = (
+            one for one in cluster.nodes.values() if "docker" in one.capabilities and one.state not in PAST
+        )
+        if len(nodes := sorted(node.name for node in engines if not unmet(constraints, node))) > 1:
+            raise invalid_request(
+                f"{spec.own_name} mounts the external volume {_list_external(spec)[0]}, and could start on"
+                f" any of {few(nodes, 5)}",
+                "name the node that has it in the service:  deploy: {placement: {constraints: [node.hostname"
+                " == NODE]}}",
+            )
+
+
+def _list_external(spec: WorkloadSpec) -> list[str]:
+    host = host_access(spec)
+    return [volume.name for volume in (host.volumes if host else ()) if not volume.type]
+
+
 def ambiguous_folders(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> Iterator[WarningText]:
     """Yield a warning if a single replica writes to a path that several of its possible nodes share."""
     for spec in (one for one in specs if one.replicas == 1 and one.mode is not Mode.DAEMON):

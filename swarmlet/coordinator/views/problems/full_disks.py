@@ -10,7 +10,7 @@ from swarmlet.model.node_conditions import Ailment
 from swarmlet.model.notes import Note
 
 _EFFECT: Final = (
-    "workloads keep running, and you can still back them up and stop them, but other changes are refused"
+    "workloads keep running, and you can still back them up and stop them, but other changes may fail"
 )
 _STEP: Final = "free some space on that disk"
 

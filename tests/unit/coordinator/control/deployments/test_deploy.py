@@ -9,6 +9,7 @@ import pytest
 
 from swarmlet.coordinator.control.deployments.differences import differences
 from swarmlet.model.states import AssignmentState
+from tests.fakes.records import profile
 from tests.unit.coordinator.api.test_api import api
 from tests.unit.coordinator.scheduling.test_colocation import cluster, service
 
@@ -41,6 +42,21 @@ async def placed(client, name: str, many: int) -> None:
         return row is not None and len(client.parts.cluster.latest(row.workload_id)) == many
 
     await client.parts.until(there)
+
+
+async def test_an_external_volume_needs_its_node_if_there_are_several(tmp_path) -> None:
+    mounts = {"host": {"volumes": [{"name": "photos", "path": "/photos"}], "confined": True}}
+    web = {"name": "web", "kind": "container", "image": "web", "mode": "service", "container": mounts}
+    async with api(tmp_path) as client:
+        for name in ("pi", "server"):
+            await client.parts.join(name, profile=profile(name, engine="docker"), capabilities=("docker",))
+        request = {"app": "shop", "workloads": [web], "privileged": True}
+        status, answer = await client.ask("POST", "/v1/deployments", request)
+        assert (status >= 400, "photos, and could start on any of pi, server" in str(answer)) == (
+            True,
+            True,
+        ), answer
+        assert await deploy(client, web | {"constraints": ["name==pi"]}, privileged=True)
 
 
 async def test_a_deployment_names_what_it_does_and_does_the_same_only_once(tmp_path) -> None:
