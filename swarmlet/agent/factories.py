@@ -53,6 +53,7 @@ def supervisor(
         direct_port=config.direct_port,
         is_unisolated=config.is_unisolated(node.profile.enforcement),
         blocks_metadata=has_net_admin(),
+        is_in_cloud=bool(node.profile.cloud),
     )
     workloads = Supervisor(settings, now_ms=node.now_ms, clock=clock)
     workloads.network.direct = partial(_neighbours, config, node, workloads)

@@ -192,9 +192,19 @@ none, the result depends on the node:
 | A node that has already joined | Run `stratoswarm nodes grant NODE --allow root` |
 | A node whose engine is rootless or remaps user IDs | No permission is needed |
 
-Inside its container, root can change file owners, switch users, kill processes, listen on ports below 1024,
-use `chroot` and set file capabilities (`setcap`). No program can gain privileges that the container does not
-have. With `isolation: strict`, a container never starts as root.
+**Privileges.** A container has Docker's default capabilities, and `sudo` and setuid programs work in it. With
+Podman, a container that does not start as root has Podman's defaults.
+
+A container has *reduced* privileges on a node that does not allow root, if a restricted user deployed it, and
+with `privileges: reduced` or `never_root`. Root can then change file owners, switch users, kill processes,
+listen on ports below 1024, use `chroot` and set file capabilities, and no program can gain privileges. With
+`isolation: strict`, a container has no capabilities, and never starts as root.
+
+Without `net_admin`, a container lacks `NET_RAW` wherever a forged address could pass one of Swarmlet's checks:
+
+- on the host's network;
+- in an app's network to other apps, if it may reach fewer of them than another service there; and
+- on a cloud machine that blocks the metadata service, unless its app runs together on one node.
 
 **Network.** A container gets its own network, or joins [its app's network](../concepts/names.md#on-a-node).
 The permissions below allow more. Grant them with `--allow` when you create the join token, or later with a

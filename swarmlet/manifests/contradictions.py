@@ -20,6 +20,7 @@ from swarmlet.model.spec import (
     Mode,
     Network,
     Overlap,
+    Privileges,
     Together,
     Volume,
     is_root,
@@ -82,6 +83,8 @@ def _host_access(request: SubmitRequest) -> Iterator[FieldFault]:
     ):
         detail = "container.file_capabilities needs net_admin or a root hook, and excludes never_root"
         yield FieldFault("container.file_capabilities", detail, "remove it")
+    if request.privileges is Privileges.ENGINE and request.isolation is Isolation.STRICT:
+        yield FieldFault("privileges", "isolation: strict always has reduced privileges", "remove privileges")
     if options and options.file_capabilities and request.isolation is Isolation.STRICT:
         yield FieldFault(
             "container.file_capabilities",
@@ -612,7 +615,7 @@ def _containers_only(request: SubmitRequest) -> Iterator[FieldFault]:
         if request.user and is_root(request.user) and request.container and request.container.never_root:
             yield FieldFault("user", "user is root, but container.never_root forbids that", "user: 1000")
         return
-    for name in ("user", "scratch", "stop_signal", "container", "together", "folders", "pull"):
+    for name in ("user", "scratch", "stop_signal", "privileges", "container", "together", "folders", "pull"):
         if getattr(request, name):
             yield FieldFault(
                 name,

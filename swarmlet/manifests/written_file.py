@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from swarmlet.manifests import document
 from swarmlet.manifests.deploy_file.workloads import parse_workloads
-from swarmlet.model.spec import Mode, Schedule, Secret
-from swarmlet.model.workload import WorkloadSpec, ends_by_itself, files_of
+from swarmlet.model.spec import Mode, Privileges, Schedule, Secret
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself, files_of, name_privileges
 from swarmlet.model.workload_requests import SubmitRequest
 
 #: The endings of fields whose values have a unit in a file.
@@ -42,6 +42,8 @@ def _fields(spec: WorkloadSpec) -> dict[str, Any]:
     usual = SubmitRequest(kind=spec.kind, mode=spec.mode).spec(spec.name, spec.app)
     fields: dict[str, Any] = _written(replace(spec, secrets=(), schedule=None), usual)
     fields.pop("service", None)
+    if name_privileges(spec) is Privileges.REDUCED:
+        fields["privileges"] = str(Privileges.REDUCED)
     if spec.secrets:
         fields["secrets"] = [secret.name for secret in spec.secrets]
     if spec.schedule:

@@ -19,7 +19,7 @@ from swarmlet.model.offsite import (
     OffsiteRequest,
 )
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.spec import DAY_S, ContainerOptions, Folder, LogsPolicy, Mode, Volume
+from swarmlet.model.spec import DAY_S, ContainerOptions, Folder, LogsPolicy, Mode, Privileges, Volume
 from swarmlet.model.workload import Kind, WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest, UpdateRequest
 
@@ -222,6 +222,7 @@ def _restic(
         user="0:0",  # only their owner may read backups
         # restic knows at once that a lock is stale if its host name is the same, and its process is gone.
         container=ContainerOptions(no_entrypoint=True, hostname=name),
+        privileges=Privileges.REDUCED,
         constraints=tuple(constraints),
         mode=Mode.BATCH,
         logs=LogsPolicy(3600),

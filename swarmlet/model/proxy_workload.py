@@ -8,7 +8,7 @@ from msgspec import UNSET
 
 from swarmlet.model.network_spec import ADMIN_PORT, PROXY_FOLDER, Proxy
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.spec import ContainerOptions, Mode, Volume
+from swarmlet.model.spec import ContainerOptions, Mode, Privileges, Volume
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest, UpdateRequest
 
@@ -39,6 +39,7 @@ def proxy_deployment(proxy: Proxy, node: str, *, image: str = "", program: str =
         # Both kinds begin in the folder that has these.
         env={"CADDY_ADMIN": ADMIN_SOCKET, "XDG_DATA_HOME": "data", "XDG_CONFIG_HOME": saved},
         container=ContainerOptions(directory="/", never_root=True, no_entrypoint=True) if image else UNSET,
+        privileges=Privileges.REDUCED if image else UNSET,
         volumes=(Volume("data", "/data" if image else "data"),),
         constraints=(f"name=={node}",) if node else (),
         mode=Mode.SERVICE,

@@ -12,8 +12,14 @@ from swarmlet.model.names import few
 from swarmlet.model.oci import untagged
 from swarmlet.model.pulls import Finding
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.spec import REGISTRY, SET_BY_COORDINATOR, BackupPolicy, Mode
-from swarmlet.model.workload import WorkloadFields, WorkloadSpec, host_access, secrets_in_variables
+from swarmlet.model.spec import REGISTRY, SET_BY_COORDINATOR, BackupPolicy, Mode, Privileges
+from swarmlet.model.workload import (
+    WorkloadFields,
+    WorkloadSpec,
+    host_access,
+    name_privileges,
+    secrets_in_variables,
+)
 from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest, UpdateRequest
 
 _REQUESTED: Final = tuple(
@@ -56,6 +62,7 @@ def _request_of(spec: WorkloadSpec, own_names: Mapping[str, str]) -> SubmitReque
             replace(volume, of=own_names.get(volume.of, volume.of)) if volume.of else volume
             for volume in spec.volumes
         ),
+        "privileges": name_privileges(spec),
         "schedule": None if schedule is None else schedule.at,
     }
     if schedule is not None:
@@ -84,6 +91,7 @@ def as_copy(request: DeployRequest, name: str, images: Mapping[str, str]) -> Dep
             if workload.backup and workload.backup.command
             else UNSET,
             container=workload.container and replace(workload.container, host=None),
+            privileges=Privileges.REDUCED if host_access(workload) else workload.privileges,
             domains=UNSET,
             proxy=UNSET,
         )

@@ -362,6 +362,13 @@ class Isolation(enum.StrEnum):
     STRICT = "strict"  # only nodes whose kernels enforce everything
 
 
+class Privileges(enum.StrEnum):
+    """What the programs in a container may do."""
+
+    ENGINE = "engine"  # as by the defaults of Docker, on a node that allows root
+    REDUCED = "reduced"  # root has only ``ROOT_CAPABILITIES``, and no program gains any
+
+
 class Network(enum.StrEnum):
     """The networks that a replica reaches."""
 
@@ -372,19 +379,21 @@ class Network(enum.StrEnum):
 
 #: What a container gets with ``net_admin``, for its own network.
 NETWORK_CAPABILITIES: Final = ("NET_ADMIN", "NET_RAW")
-#: The capabilities of a container that begins as root: start scripts give files to a user and rights to
+#: The capabilities of root with reduced privileges: start scripts give files to a user and rights to
 #: programs, then become that user. Servers for SSH shut themselves into an empty directory.
 ROOT_CAPABILITIES: Final = (
     "CHOWN", "DAC_OVERRIDE", "FOWNER", "SETUID", "SETGID", "KILL", "NET_BIND_SERVICE", "SYS_CHROOT",
     "SETFCAP",
 )  # fmt: skip
+#: The capabilities that Docker grants by default.
+ENGINE_CAPABILITIES: Final = (*ROOT_CAPABILITIES, "AUDIT_WRITE", "FSETID", "MKNOD", "SETPCAP", "NET_RAW")
 #: Settings of a container's own network that concern nobody else, and so need no permission.
 SAFE_SYSCTLS: Final = frozenset({
     "net.core.somaxconn", "net.ipv4.ip_local_port_range", "net.ipv4.ip_unprivileged_port_start",
     "net.ipv4.ping_group_range", "net.ipv4.tcp_fin_timeout", "net.ipv4.tcp_keepalive_intvl",
     "net.ipv4.tcp_keepalive_probes", "net.ipv4.tcp_keepalive_time", "net.ipv4.tcp_syncookies",
 })  # fmt: skip
-_DROPPABLE: Final = ("ALL", *ROOT_CAPABILITIES, *NETWORK_CAPABILITIES)
+_DROPPABLE: Final = ("ALL", *ENGINE_CAPABILITIES, "NET_ADMIN")
 
 
 def capability_name(written: str) -> str:
@@ -395,7 +404,7 @@ def capability_name(written: str) -> str:
 def dropped_capabilities(drop: Iterable[str], add: Iterable[str]) -> tuple[str, ...]:
     """Return the ``cap_drop`` for the two lists of Compose or Kubernetes: what is added stays."""
     dropped, added = set(map(capability_name, drop)), set(map(capability_name, add))
-    granted = ROOT_CAPABILITIES + (() if added.isdisjoint(NETWORK_CAPABILITIES) else NETWORK_CAPABILITIES)
+    granted = ENGINE_CAPABILITIES + (() if added.isdisjoint(NETWORK_CAPABILITIES) else ("NET_ADMIN",))
     return tuple(name for name in granted if dropped & {name, "ALL"} and name not in added)
 
 
@@ -527,7 +536,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         soft_ulimits: Lower values of ``ulimits`` with which processes begin.
         no_entrypoint: Whether its command runs without the image's entrypoint.
         host: Its access to the host, which the node's owner and an administrator both have to allow.
-        file_capabilities: Whether programs get the capabilities in their files, as ``ping`` needs them. It
+        file_capabilities: Whether programs get the capabilities in their files with reduced privileges. It
             needs ``net_admin`` and a node that allows root, since setuid programs work then too.
         dns: The DNS servers that it asks for names outside its application.
         dns_search: The domains in which it looks for short names.
@@ -540,6 +549,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
         pre_stop: Commands that run in it before it gets its stop signal.
         own_networks: Whether it reaches other applications only through the networks in its own ``names``.
         expand_index: Whether the number of its replica replaces :data:`INDEX` in its variables and command.
+        no_new_privileges: Whether setuid programs and the capabilities in files have no effect.
     """
 
     entrypoint: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
@@ -606,6 +616,7 @@ class ContainerOptions(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     pre_stop: Hooks = ()
     own_networks: bool = False
     expand_index: bool = False
+    no_new_privileges: bool = False
 
 
 def as_hashed(packed: bytes) -> bytes:

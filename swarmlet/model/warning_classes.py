@@ -62,7 +62,6 @@ class Chosen(enum.Enum):
 class Tolerated(Unasked):
     """The known exceptions: other data, access or results that still end with exit code 0. Add none."""
 
-    CAPABILITIES = "containers have other capabilities than under Docker or Kubernetes"
     HOST_FOLDERS = "host folders are not backed up or moved, and do not tie an app to its node"
     OTHER_VOLUME = "a mount has other files than its path suggests, and those stay where they are"
     PARTIAL_BACKUP = "a backup lacks something, or a schedule makes none"

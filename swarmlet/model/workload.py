@@ -40,6 +40,7 @@ from swarmlet.model.spec import (
     PathFromRoot,
     Port,
     PortNumber,
+    Privileges,
     Pushed,
     Schedule,
     Secret,
@@ -184,6 +185,8 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         schedule: The times of its runs, for ``cron``.
         isolation: How strictly the sandbox has to be enforced.
         cloud_metadata: Whether it may reach the metadata service of its node's cloud.
+        privileges: Those of a container. A request without this field gets the engine's; a specification has
+            it only for those, so that what earlier releases stored stays reduced.
         network: The networks that the workload reaches.
         container: How a container starts; without it the image decides, and nothing is sent.
         together: Whether it runs on one node with the rest of its application, in a network of their own.
@@ -278,6 +281,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     isolation: Annotated[Isolation, limits(flag="--isolation")] = Isolation.DEFAULT
     network: Annotated[Network, limits(flag="--network")] = Network.DEFAULT
     cloud_metadata: Annotated[bool | UnsetType, limits(flag="--cloud-metadata")] = UNSET
+    privileges: Annotated[Privileges | UnsetType, limits(flag="--privileges")] = UNSET
     container: ContainerOptions | UnsetType = UNSET
     together: Together | UnsetType = UNSET
     service: Annotated[str | UnsetType, SET_BY_COORDINATOR] = UNSET
@@ -414,6 +418,7 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
         domains=UNSET,
         spread_by=UNSET,
         guarded=UNSET,
+        privileges=UNSET,
         proxy=spec.proxy and Proxy(authority_root=spec.proxy.authority_root),
         restricted=UNSET,
         lease_s=UNSET,
@@ -436,6 +441,12 @@ def set_guard(workload: _Fields, *, is_guarded: bool = True) -> _Fields:
     """Return a workload with ``guarded``, which only one with a published port or a domain has."""
     is_open = workload.domains or any(port.publish for port in workload.ports)
     return msgspec.structs.replace(workload, guarded=True if is_guarded and is_open else UNSET)
+
+
+def name_privileges(spec: WorkloadFields) -> Privileges | UnsetType:
+    """Return the ``privileges`` with which a request gets the ones that a stored workload has."""
+    has_choice = spec.kind.needs_engine and spec.isolation is not Isolation.STRICT
+    return spec.privileges or (Privileges.REDUCED if has_choice else UNSET)
 
 
 def with_domains_of(workload: _Fields, other: WorkloadFields) -> _Fields:
@@ -678,10 +689,10 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     their change restarts nothing. Nor are ``order``, and ``kept``, which says that the coordinator reads all
     of its output. The node runs at most ``at_once`` tasks of the workload at a time; the others wait there.
     ``host_paths`` has the paths that its folders must have on the node, by their names, and
-    ``file_capabilities`` is that of its container: both count from the next start. With ``keeps_container``
-    a container that has ended starts again with its files. ``hands_over`` comes with a ``stop`` after which
-    the next assignment of the replica starts the same container. By ``lineage`` a node notices a version that
-    is older than one that it has run.
+    ``file_capabilities`` and ``engine_privileges`` are those of its container: they all count from the next
+    start. With ``keeps_container`` a container that has ended starts again with its files. ``hands_over``
+    comes with a ``stop`` after which the next assignment of the replica starts the same container. By
+    ``lineage`` a node notices a version that is older than one that it has run.
     """
 
     assignment_id: str
@@ -698,6 +709,7 @@ class Assignment(msgspec.Struct, frozen=True, gc=False):
     siblings: tuple[str, ...] | UnsetType = UNSET
     host_paths: dict[str, str] | UnsetType = UNSET
     file_capabilities: bool | UnsetType = UNSET
+    engine_privileges: bool | UnsetType = UNSET
     keeps_container: bool | UnsetType = UNSET
     hands_over: bool | UnsetType = UNSET
     lineage: Lineage | UnsetType = UNSET

@@ -7,7 +7,19 @@ from typing import Annotated
 import msgspec
 
 from swarmlet.model.interpreter import Interpreter
-from swarmlet.model.spec import Called, File, Mode, Overlap, Packages, Schedule, Secret, Step, limits
+from swarmlet.model.spec import (
+    Called,
+    File,
+    Isolation,
+    Mode,
+    Overlap,
+    Packages,
+    Privileges,
+    Schedule,
+    Secret,
+    Step,
+    limits,
+)
 from swarmlet.model.update_policy import UpdateFields, UpdatePolicy, Window
 from swarmlet.model.workload import (
     Kind,
@@ -77,6 +89,7 @@ class SubmitRequest(WorkloadFields, frozen=True, kw_only=True, omit_defaults=Tru
             "secret_env": self.secret_env or msgspec.UNSET,
             "domains": self.domains or msgspec.UNSET,
             "cloud_metadata": self.cloud_metadata or msgspec.UNSET,
+            "privileges": Privileges.ENGINE if self._has_engine_privileges else msgspec.UNSET,
             "spread_by": self.spread_by or msgspec.UNSET,
             "outputs": self.outputs or msgspec.UNSET,
             "before": self.steps() or msgspec.UNSET,
@@ -87,6 +100,11 @@ class SubmitRequest(WorkloadFields, frozen=True, kw_only=True, omit_defaults=Tru
             ),
         }
         return set_guard(WorkloadSpec(**fields))
+
+    @property
+    def _has_engine_privileges(self) -> bool:
+        is_reduced = self.privileges is Privileges.REDUCED or self.isolation is Isolation.STRICT
+        return self.kind.needs_engine and not is_reduced
 
     def steps(self) -> tuple[Step, ...]:
         """Return the steps, each with a name, and with an image only if that is not the workload's."""

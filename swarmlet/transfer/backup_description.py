@@ -5,10 +5,12 @@ from __future__ import annotations
 from typing import Final, NamedTuple, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from swarmlet.errors import Code, error, usage_error
 from swarmlet.model.backup_layout import APPLICATION, CLUSTER_TREE, DEPLOYMENT, IDENTITIES, IMAGES
 from swarmlet.model.requests import DeployRequest
+from swarmlet.model.workload import name_privileges
 from swarmlet.transfer.archive import Listed
 from swarmlet.transfer.backup_parts import Summary
 
@@ -55,10 +57,12 @@ def read_description(summary: Summary) -> Description:
             detail = f"{name} in the backup cannot be read ({failure})"
             raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail=detail) from None
 
-    # The first format has no identities.
+    # Backups of 0.4.0 name no privileges, and those in the first format no identities.
+    deployment = read(DEPLOYMENT, DeployRequest)
+    workloads = tuple(replace(one, privileges=name_privileges(one)) for one in deployment.workloads)
     return Description(
         volumes,
-        read(DEPLOYMENT, DeployRequest),
+        replace(deployment, workloads=workloads),
         read(IMAGES, dict[str, str]),
         read(IDENTITIES, dict[str, str], b"{}"),
     )

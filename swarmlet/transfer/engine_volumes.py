@@ -241,7 +241,7 @@ def _settings(image: str, mounts: Sequence[Mount], *, writes: bool) -> dict[str,
         "CapDrop": ["ALL"],
         "CapAdd": _TO_WRITE if writes else _TO_READ,
         # SELinux gives the folder of another container to that one alone.
-        "SecurityOpt": ["no-new-privileges", *(() if writes else ("label=disable",))],
+        "SecurityOpt": [] if writes else ["label=disable"],
         "LogConfig": {"Type": "none"},
         "AutoRemove": True,
     }

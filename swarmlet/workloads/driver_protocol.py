@@ -94,6 +94,7 @@ class Settings(NamedTuple):
     is_unisolated: bool = False
     #: Whether the agent blocks containers from the cloud's metadata service.
     blocks_metadata: bool = False
+    is_in_cloud: bool = False
 
 
 class Job(NamedTuple):

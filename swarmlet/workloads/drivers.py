@@ -202,6 +202,7 @@ class Drivers:
             filling = Filling(engine(), node, contents)
             driver = ContainerDriver(engine(), node, spawn, clock, guard, deliveries(), filling, providers)
             driver.host_ports, driver.login = settings.host_ports, secrets.login
+            driver.guards_cloud = settings.blocks_metadata and settings.is_in_cloud
             driver.allows_root, driver.volumes = settings.allows_root, volumes
             driver.create_member = lambda *request: drivers.create_member(*request)  # noqa: PLW0108 - set later
             driver.networks.reserved = lambda app: drivers.reserved(app)  # noqa: PLW0108 - likewise

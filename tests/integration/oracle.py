@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import os
+import re
 import subprocess
 from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
@@ -20,7 +21,7 @@ from swarmlet.manifests.compose.to_deploy_file import Converted
 from swarmlet.manifests.document import Fault
 from swarmlet.manifests.files import Files
 from swarmlet.manifests.options import LoadOptions
-from swarmlet.model.spec import ROOT_CAPABILITIES
+from swarmlet.model.spec import ENGINE_CAPABILITIES
 from tests.unit.manifests.test_loader import EmptyCluster
 
 Traits = dict[str, Any]
@@ -31,7 +32,6 @@ _OWN = ("Image", "Binds", "Mounts", "Volumes", "VolumesFrom", "Links", "ExposedP
 
 #: Traits that may differ in the named services (or in all) without a warning, and the row that says so.
 TOLD_BY_MANUAL = {
-    "SecurityOpt": (Difference.SETUID, ""),
     "OomScoreAdj": (Difference.MEMORY, ""),
     "MemorySwap": (Difference.MEMORY, ""),
     "MemoryReservation": (Difference.RESERVES, ""),
@@ -61,20 +61,19 @@ def _traits(container: Mapping[str, Any]) -> Traits:
         {name.upper().removeprefix("CAP_") for name in traits.pop(field) or ()}
         for field in ("CapAdd", "CapDrop")
     )
-    usual = set() if "ALL" in dropped else {*ROOT_CAPABILITIES} - dropped
-    if "NET_ADMIN" in added and not {"ALL", "NET_RAW"} & dropped:
-        added.add("NET_RAW")  # ours gets it with NET_ADMIN, and Compose's has it anyway
+    usual = set() if "ALL" in dropped else {*ENGINE_CAPABILITIES} - dropped
     is_root = traits["User"] in {"", "0", "0:0"}
     network = traits["NetworkMode"].partition(":")[0]
     variables = (entry.split("=", 1) for entry in traits.pop("Env") if "=" in entry)
     traits |= {f"Env.{name}": [value] for name, value in variables if not name.startswith("SWARM_")}
     traits |= {
-        "Capabilities": is_root and usual | added,
+        "Capabilities": usual | added,
+        "SecurityOpt": {re.sub(r"[:=]true\Z", "", option) for option in traits["SecurityOpt"] or ()},
         "User": not is_root and traits["User"],
         "Hostname": network != "container" and traits["Hostname"].replace(container["Id"][:12], ""),
         "NetworkMode": network in {"none", "host", "container"} and network,
         "Labels": {name for name in traits["Labels"] if not name.startswith(("com.docker.", "stratoswarm."))},
-        "Devices": {  # Difference.CAPABILITIES: no container may make a device's file
+        "Devices": {  # engines let every container make the file of a device
             (one["PathOnHost"], one["PathInContainer"], one["CgroupPermissions"].replace("m", ""))
             for one in traits["Devices"] or ()
             if not (traits["Privileged"] and one["PathOnHost"] == one["PathInContainer"])  # it has all
@@ -181,6 +180,8 @@ def untold(
     }
     if theirs.get("PidsLimit", 0) <= 0:
         told.add("PidsLimit")  # Difference.PROCESSES
+    if theirs.get("NetworkMode") == "host" and ours["Capabilities"] | {"NET_RAW"} == theirs["Capabilities"]:
+        told.add("Capabilities")  # Difference.RAW_SOCKETS
     for trait in sorted((theirs.keys() | ours.keys()) - told):
         key = KEY_OF.get(trait, trait).lower().replace("_", "")
         if theirs.get(trait) != ours.get(trait) and key not in warned:

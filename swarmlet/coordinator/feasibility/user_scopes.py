@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import functools
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.model.constraints import Constraint, admits, explain, label_of, parse_constraint
@@ -45,9 +46,9 @@ def kept_within(scope: str, spec: WorkloadSpec) -> WorkloadSpec:
 
 
 def restrict_workload(scope: str, spec: WorkloadSpec) -> WorkloadSpec:
-    """Return a workload as a restricted user runs it: in her scope, and a process only if isolated."""
+    """Return a workload as a restricted user runs it: in her scope, isolated and with few privileges."""
     spec = kept_within(scope, spec)
-    return spec if spec.kind.needs_engine else replace(spec, restricted=True)
+    return replace(spec, privileges=UNSET) if spec.kind.needs_engine else replace(spec, restricted=True)
 
 
 def contradiction(scope: str, spec: WorkloadSpec) -> str:

@@ -131,6 +131,7 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
         siblings=_list_siblings(cluster, record.node_uid, stored.app) or UNSET,
         host_paths=host_paths(stored) or UNSET,
         file_capabilities=(stored.container and stored.container.file_capabilities) or UNSET,
+        engine_privileges=bool(stored.privileges) or UNSET,
         keeps_container=keeps_container(stored) or UNSET,
         hands_over=(record.stop and is_permitted and hands_over(cluster, record)) or UNSET,
         lineage=_trace_lineage(cluster.workloads[record.workload_id], record.version),

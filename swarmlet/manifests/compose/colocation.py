@@ -12,7 +12,7 @@ from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.network_plan import (
     drop_aliases,
     find_clashes,
-    is_partly_shared,
+    list_partly_shared,
     plan_networks,
 )
 from swarmlet.manifests.compose.networks import Joined
@@ -97,7 +97,9 @@ def connected(
     _follow_links(services, workloads)
     members = _list_members(services)
     lost = next((service.lost for service in services.values()), [])
-    planned = plan_networks(members, lost)
+    # A service that reaches no other app stays out of the network to them, where it could forge an address.
+    is_apart = bool(list_partly_shared(members)) and not any(map(_is_daemon, workloads.values()))
+    planned = plan_networks(members, lost, always=is_apart)
     faults += find_clashes(members, workloads)
     if any(_is_daemon(workloads[name]) for name in planned):
         lost.append(_lose_networks(planned))
@@ -131,11 +133,9 @@ def _further_names(services: Mapping[str, Service]) -> Mapping[str, Mapping[str,
 
 def with_names(workloads: Mapping[str, Value], services: Mapping[str, Service], app: str) -> dict[str, Value]:
     """Return workloads with the ``names`` by which other nodes and other applications find them."""
-    further, named = _further_names(services), dict(workloads)
-    if is_partly_shared({name: service.joined for name, service in services.items()}):
-        named = {
-            name: _keep_in_networks(one) if services[name].joined else one for name, one in named.items()
-        }
+    further = _further_names(services)
+    limited = list_partly_shared({name: service.joined for name, service in services.items()})
+    named = {name: _keep_in_networks(one) if name in limited else one for name, one in workloads.items()}
     for name, workload in dict(named).items():
         fields = parts_of(workload)
         is_found = "together" not in fields and text_of(fields.get("network")) != "none"

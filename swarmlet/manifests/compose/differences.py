@@ -12,13 +12,13 @@ from typing import Final
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.short_forms import OPEN_SCRATCH
-from swarmlet.model.warning_classes import Chosen, Harmless, Row, Tolerated
+from swarmlet.model.warning_classes import Chosen, Harmless, Row
 
 _NOT: Final = "is ignored: "
 _ENDLESS: Final = "a service is restarted no matter how often it fails"
 
 
-_HARMLESS, _CHANGES, _EXCEPTION = Harmless.DETAIL, Chosen.WITHOUT, Tolerated.CAPABILITIES
+_HARMLESS, _CHANGES, _FAILS = Harmless.DETAIL, Chosen.WITHOUT, Harmless.FAILS_OPENLY
 
 
 def refuse_loss(loss: Loss, key: str) -> Loss:
@@ -66,15 +66,13 @@ class Difference(enum.Enum):
         "A  post_start  hook runs after every start, also after a crash, and stops the container if it "
         "fails. A container still stops if its  pre_stop  hooks fail or take more than 5 minutes"
     )
-    SETUID = _EXCEPTION, "", "", (
-        "No program can gain privileges through  sudo  or setuid, unless its service is privileged or has "
-        "NET_RAW. Because of this, pgAdmin listens on 8080 instead of 80: add  PGADMIN_LISTEN_PORT=80  to "
-        "its variables"
+    REDUCED = _FAILS, "", "", (
+        "On a node that does not allow root, and for restricted users, a container has fewer capabilities "
+        "than under Docker, and no program can gain any through  sudo  or setuid"
     )
-    CAPABILITIES = _EXCEPTION, "", "", (
-        "Root lacks AUDIT_WRITE, FSETID, MKNOD, NET_RAW and SETPCAP. The  ping  command uses the kernel's"
-        " ping sockets (with a rootless Podman only for root); BusyBox's ping, and a ping with file"
-        " capabilities, need  cap_add: [NET_RAW]  which adds NET_ADMIN too"
+    RAW_SOCKETS = _FAILS, "", "", (
+        "A service lacks NET_RAW if it has the host's network, or if it reaches fewer other apps than a "
+        "service that shares a network to them; add  cap_add: [NET_ADMIN]  to get it"
     )
     MEMORY = _HARMLESS, "", "", (
         "A memory limit includes swap, and is rounded up to megabytes. When memory runs out, the kernel"
@@ -180,18 +178,14 @@ class Difference(enum.Enum):
 
     # ---- rights
 
-    RARE_CAPABILITY = _EXCEPTION, "cap_add", "with AUDIT_WRITE, FSETID, MKNOD, SETPCAP or SYS_NICE", (
-        _NOT + "this capability is not available to containers. Most programs run without it"
+    PRIORITY = _HARMLESS, "cap_add", "with SYS_NICE", (
+        _NOT + "programs cannot raise their own priority, unless the app is privileged"
     )
-    MODULES = _EXCEPTION, "cap_add", "with SYS_MODULE", _NOT + (
+    MODULES = _FAILS, "cap_add", "with SYS_MODULE", _NOT + (
         "containers cannot load kernel modules. If a module is missing, run  modprobe  on the node"
     )
-    CLOCK = _EXCEPTION, "cap_add", "with SYS_TIME", (
+    CLOCK = _FAILS, "cap_add", "with SYS_TIME", (
         _NOT + "containers cannot set the clock; the node keeps its own time"
-    )
-    PING = _EXCEPTION, "command entrypoint healthcheck image", "with ping, or a known monitor", (
-        "may use a  ping  that needs raw sockets: if ping fails with a permission error, add  cap_add: "
-        "[NET_RAW]"
     )
     SANDBOX = _CHANGES, "", "", _NOT + (
         "all containers run with the engine's default runtime. For an NVIDIA GPU, write  gpus: 1"

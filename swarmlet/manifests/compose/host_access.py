@@ -15,9 +15,9 @@ from swarmlet.manifests.document import Value
 from swarmlet.manifests.losses import Loss
 from swarmlet.manifests.values import items_of, text_of
 from swarmlet.model.spec import (
+    ENGINE_CAPABILITIES,
     ENGINE_SOCKET,
     NETWORK_CAPABILITIES,
-    ROOT_CAPABILITIES,
     HostNamespace,
     capability_name,
 )
@@ -98,7 +98,7 @@ def asked_of_host(keys: Mapping[str, Value], *, always: bool = False) -> Asked |
         or shared
         or keys.keys() & {"privileged", "device_cgroup_rules"}
         or any(map(may_loosen, options))
-        or {*map(text_of, added)} - {*ROOT_CAPABILITIES, *NETWORK_CAPABILITIES}
+        or {*map(text_of, added)} - {*ENGINE_CAPABILITIES, *NETWORK_CAPABILITIES}
     )
     if not needs_privileges or re.search(_WATCHTOWER, text_of(keys.get("image"))):
         return None

@@ -26,8 +26,11 @@ _PREFIXES: Final = range(16, 31)
 _KEY: Final = "networks"
 
 
-def plan_networks(members: Members, lost: list[Loss]) -> dict[str, list[Value]]:
-    """Return the field ``together.networks`` of each service; nothing if one plain network will do."""
+def plan_networks(members: Members, lost: list[Loss], *, always: bool = False) -> dict[str, list[Value]]:
+    """Return the field ``together.networks`` of each service; nothing if one plain network will do.
+
+    With ``always``, it will not.
+    """
     members = {name: joined for name, joined in members.items() if joined}
     ranges = {key: _read_ranges(one, lost) for joined in members.values() for key, one in joined.items()}
     addresses = {
@@ -36,7 +39,7 @@ def plan_networks(members: Members, lost: list[Loss]) -> dict[str, list[Value]]:
         for key, one in joined.items()
         if (address := _read_address(one, ranges[key], lost))
     }
-    if not (any(ranges.values()) or _separates(members)):
+    if not (always or any(ranges.values()) or _separates(members)):
         return {}
     outward, planned = _choose_outward(members, lost), dict[str, list[Value]]()
     for name, joined in members.items():
@@ -68,10 +71,10 @@ def drop_aliases(network: Joined, names: Container[str]) -> Joined:
     return network._replace(entry=entry)
 
 
-def is_partly_shared(members: Members) -> bool:
-    """Return whether some service is not in a network through which another reaches other applications."""
-    every = (joined for joined in members.values() if joined)
-    return len({frozenset(key for key, one in joined.items() if one.is_shared) for joined in every}) > 1
+def list_partly_shared(members: Members) -> set[str]:
+    """Return the services that are not in a network through which another reaches other applications."""
+    shared = {key for joined in members.values() for key, one in joined.items() if one.is_shared}
+    return {name for name, joined in members.items() if joined and not shared <= joined.keys()}
 
 
 def find_clashes(members: Members, workloads: Mapping[str, Value]) -> Iterator[Fault]:

@@ -20,7 +20,6 @@ from swarmlet.manifests.compose.defaults import without_defaults
 from swarmlet.manifests.compose.devices import device_of, is_read_only, with_mounted_devices
 from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.fields import ProjectContext
-from swarmlet.manifests.compose.hints import hints
 from swarmlet.manifests.compose.host_access import asked_of_host, is_seccomp_file, may_loosen
 from swarmlet.manifests.compose.interpolation import Missing, fill
 from swarmlet.manifests.compose.keys import misspelt_extension
@@ -36,9 +35,8 @@ from swarmlet.model.compose_scalars import respelled
 from swarmlet.model.names import few
 from swarmlet.model.pulls import PULL
 from swarmlet.model.spec import (
+    ENGINE_CAPABILITIES,
     HOSTNAME,
-    NETWORK_CAPABILITIES,
-    ROOT_CAPABILITIES,
     SAFE_SYSCTLS,
     Ulimit,
     capability_name,
@@ -57,14 +55,13 @@ _OF_HOST: Final = {
     "cgroup": "cgroups", "ipc": "IPC namespace", "pid": "processes", "userns_mode": "users",
     "uts": "host name",
 }  # fmt: skip
-#: Capabilities that an owner may allow for a container's own network.
-_NETWORK: Final = frozenset(NETWORK_CAPABILITIES)
 #: Capabilities that no container gets, and that programs do without.
 _SPARE: Final = {
-    **dict.fromkeys(("AUDIT_WRITE", "FSETID", "MKNOD", "SETPCAP", "SYS_NICE"), Difference.RARE_CAPABILITY),
+    "SYS_NICE": Difference.PRIORITY,
     "SYS_MODULE": Difference.MODULES,
     "SYS_TIME": Difference.CLOCK,
 }
+_LIMITED: Final = r"(?i)no-new-privileges(?![:=](false|f|0)\Z)"
 _NO_SETTING: Final = "only the node's owner can change this kernel setting: most programs run without it"
 _CONDITIONS: Final = {
     "": "started",
@@ -93,6 +90,7 @@ class Service(Placement):
         self._name = name
         #: The key that is being converted.
         self._key = ""
+        self._has_host_network = False
         self._scratch_sizes: list[float] = []
         self._is_privileged, self._without = context.privileged, context.without
         self._is_privileged_too = name in context.privileged_too
@@ -141,6 +139,7 @@ class Service(Placement):
             for name, value in keys.items()
         }
         keys_filled = self._with_host_access(without_defaults(keys_filled))
+        self._has_host_network = text_of(keys_filled.get("network_mode")) == "host"
         for name in keys_filled.keys() & {"command", "entrypoint"}:
             keys_filled[name] = self._words(keys_filled[name])
         if "env_file" in keys_filled or "environment" in keys_filled:
@@ -154,7 +153,10 @@ class Service(Placement):
         self._settle_network(keys_filled)
         self._drop_capabilities(keys_filled)
         self._settle_privileges(keys_filled)
-        self._lost += hints(keys_filled, items_of(self._fields.get("ports")))
+        ports = items_of(self._fields.get("ports"))
+        self._lost += (
+            Difference.MAIL.at(port) for port in ports if text_of(port).endswith((":25", ":25/tcp"))
+        )
         return self._fields
 
     def _convert(self, key: Key, value: Value) -> None:
@@ -192,9 +194,9 @@ class Service(Placement):
 
     def _settle_privileges(self, keys: Mapping[str, Value]) -> None:
         options = parts_of(self._fields.get("container"))
-        is_limited = any(
-            text_of(one).startswith("no-new-privileges") for one in items_of(keys.get("security_opt"))
-        )
+        is_limited = any(re.match(_LIMITED, text_of(one)) for one in items_of(keys.get("security_opt")))
+        if is_limited:
+            self._part("container", self._where, no_new_privileges="true")
         if "host" in options:  # it can take the rights to its network anyway
             self.asks.clear()
         elif ("net_admin" in options or self._has_root_hook) and not is_limited:
@@ -612,15 +614,15 @@ class Service(Placement):
         self._fields["devices"] = value._replace(content=list(devices.values()))
 
     def _on_cap_add(self, value: Value) -> None:
-        """Accept the capabilities that a container has anyway if it begins as root; judge each by itself."""
+        """Accept the capabilities that a container has anyway; judge each by itself."""
         for entry in items_of(value):
             name = capability_name(text_of(entry))
-            if name in _NETWORK:
+            if name == "NET_ADMIN" or (name == "NET_RAW" and self._has_host_network):
                 self._ask(entry, "net-admin", "changes its network settings")
                 self._part("container", value, net_admin="true")
             elif name in _SPARE:
                 self._lose(entry, _SPARE[name])
-            elif name not in ROOT_CAPABILITIES:
+            elif name not in ENGINE_CAPABILITIES:
                 self._refuse(
                     entry,
                     f"the capability {name[:40]} is allowed only for privileged apps: most programs run "

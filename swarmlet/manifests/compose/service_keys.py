@@ -158,6 +158,7 @@ _ROWS: Final = (
     Key("working_dir", to="container.directory", flags="workdir"),
     Key("x-backup", to="backup"),
     Key("x-cloud_metadata", to="cloud_metadata"),
+    Key("x-privileges", to="privileges"),
     Key("x-domain", silent=True),
     Key("x-domains", silent=True),
     Key("x-health", to="health"),

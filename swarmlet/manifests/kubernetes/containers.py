@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
 
 from swarmlet.manifests.kubernetes import tables
 from swarmlet.manifests.kubernetes.drafts import Draft
@@ -13,11 +12,8 @@ from swarmlet.manifests.kubernetes.object_reader import Part
 from swarmlet.manifests.kubernetes.probes import set_health
 from swarmlet.manifests.kubernetes.variables import set_program
 from swarmlet.model.names import few
-from swarmlet.model.spec import NETWORK_CAPABILITIES, ROOT_CAPABILITIES, capability_name, dropped_capabilities
-from swarmlet.model.warning_classes import Harmless, Tolerated
-
-#: Capabilities that engines give by default, and that manifests add back after they have dropped all.
-_SELDOM_USED: Final = frozenset({"AUDIT_WRITE", "FSETID", "MKNOD", "SETPCAP"})
+from swarmlet.model.spec import ENGINE_CAPABILITIES, capability_name, dropped_capabilities
+from swarmlet.model.warning_classes import Harmless
 
 
 def set_container(draft: Draft) -> None:
@@ -93,23 +89,24 @@ def _set_security(draft: Draft) -> None:
 
 def _add_capability(draft: Draft, capability: Part) -> None:
     name = capability_name(capability.text())
-    if name in NETWORK_CAPABILITIES:
+    if name == "NET_ADMIN" or (name == "NET_RAW" and draft.pod.spec.at("hostNetwork").flag()):
         draft.put("container.net_admin", value=True, origin=capability)
     elif name == "IPC_LOCK":
         draft.enter("container.ulimits", "memlock", -1, capability)
-    elif name in _SELDOM_USED:
-        capability.warn(
-            Tolerated.CAPABILITIES, f"is ignored: the capability {name} is not available to containers"
-        )
-    elif name not in ROOT_CAPABILITIES:
+    elif name not in ENGINE_CAPABILITIES:
         capability.refuse(
             f"the capability {name[:40]} is not available to containers: remove it", "capabilities"
         )
 
 
 def set_dropped_capabilities(draft: Draft, steps: Sequence[Part]) -> None:
-    """Drop the capabilities that a container and its steps all do without; only root has any."""
-    roots = [item for item in (draft.container, *steps) if draft.pod.may_be_root(item)]
+    """Drop the capabilities that a container and its steps all do without, if they can have any."""
+    every = () if draft.pod.is_process else (draft.container, *steps)
+    escalations = (item.at("securityContext", "allowPrivilegeEscalation") for item in every)
+    limit = next((field for field in escalations if field.is_given and not field.flag()), None)
+    if limit is not None:
+        draft.put("container.no_new_privileges", value=True, origin=limit)
+    roots = [item for item in every if limit is None or draft.pod.may_be_root(item)]
     fields = [item.at("securityContext", "capabilities") for item in roots]
     wishes = [
         set(dropped_capabilities(item.at("drop").quiet().texts(), item.at("add").texts())) for item in fields
@@ -117,10 +114,11 @@ def set_dropped_capabilities(draft: Draft, steps: Sequence[Part]) -> None:
     common = set.intersection(*wishes) if wishes else set()
     for field, wish in zip(fields, wishes, strict=True):
         if kept := sorted(wish - common):
-            field.at("drop").warn(
-                Tolerated.CAPABILITIES,
-                f"root keeps {few(kept, 3)}: the first container and the init containers have the same"
-                " capabilities, so drop them in all, or set runAsUser",
+            field.at("drop").refuse(
+                f"the container would keep {few(kept, 3)}: the first container and the init containers have"
+                " the same capabilities, so drop them in all, or set runAsUser and allowPrivilegeEscalation:"
+                " false",
+                "capabilities",
             )
     if common:
         draft.put("container.cap_drop", sorted(common), fields[0].at("drop"))

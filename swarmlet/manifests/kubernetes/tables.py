@@ -308,8 +308,8 @@ SECURITY: Final[Mapping[str, Row]] = {
     "runAsNonRoot": _kept("`container.never_root`: an image that expects root gets another user"),
     "readOnlyRootFilesystem": _kept("`container.read_only`"),
     "capabilities": _kept(
-        "`NET_ADMIN` and `NET_RAW` are `container.net_admin`, `IPC_LOCK` is a ulimit; others that"
-        " root lacks here are refused. `drop` is `container.cap_drop`"
+        "`NET_ADMIN` is `container.net_admin`, `IPC_LOCK` is a ulimit; others that Docker does not grant by"
+        " default are refused. `drop` is `container.cap_drop`"
     ),
     "sysctls": _kept("`container.sysctls`"),
     "privileged": _refused(
@@ -318,8 +318,8 @@ SECURITY: Final[Mapping[str, Row]] = {
     "supplementalGroups": _kept("`container.group_add`"),
     "windowsOptions": _refused("only Linux containers are supported"),
     "fsGroup": _kept("`container.group_add`; volumes belong to the container's user"),
-    "allowPrivilegeEscalation": _warned(
-        "programs can never gain privileges, so sudo and setuid files do not work"
+    "allowPrivilegeEscalation": _kept(
+        "`false` is `container.no_new_privileges`, for the init containers too"
     ),
     **dict.fromkeys(("appArmorProfile", "procMount", "seLinuxOptions", "seccompProfile"), _OF_ENGINE),
     "supplementalGroupsPolicy": _warned(

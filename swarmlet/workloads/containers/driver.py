@@ -15,7 +15,7 @@ from msgspec import UNSET
 
 from swarmlet.clock import Clock
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.spec import HealthCheck, Isolation, Network, Step
+from swarmlet.model.spec import ContainerOptions, HealthCheck, Isolation, Network, Step
 from swarmlet.model.steps import disk_scratch, spec_of_step, steps_of
 from swarmlet.model.text import program_name
 from swarmlet.model.workload import (
@@ -28,7 +28,7 @@ from swarmlet.model.workload import (
     image_of,
 )
 from swarmlet.model.workload_rights import begins_as_root, has_root_hook, list_hooks, needs_network_apart
-from swarmlet.workloads.containers import exit_states, features, identity, request
+from swarmlet.workloads.containers import exit_states, features, identity, privileges, request
 from swarmlet.workloads.containers.creation import Creation
 from swarmlet.workloads.containers.end_watcher import EndWatcher, Spawn
 from swarmlet.workloads.containers.engine import Engine
@@ -107,6 +107,8 @@ class ContainerDriver:
         self.layers = Layers(engine, self._scratch)
         #: Returns whether the owner of this device lets containers begin as root.
         self.allows_root: Callable[[], bool] = lambda: False
+        #: Whether this machine is in a cloud whose metadata service the agent blocks.
+        self.guards_cloud = False
         #: Returns whether the owner allows privileged containers. Blocks on the disk.
         self.allows_privileged: Callable[[], bool] = lambda: False
         #: The agent's data directory, which also takes large temporary files.
@@ -238,7 +240,7 @@ class ContainerDriver:
             body = request.create_body(job._replace(bounds=bounds), self._node, engine, places, grant)
             if any(not file.access for file in assignment.spec.files):
                 body["Image"] = image.identity
-            run_class, body = _for_client(assignment, self._with_privileges(assignment, body, facts))
+            run_class, body = _for_client(assignment, self._with_privileges(assignment, body, facts, places))
             try:
                 container_id, warnings = await self._create(job, body, image, resting)
             except SwarmletError as failure:
@@ -303,17 +305,26 @@ class ContainerDriver:
             await hooks.run_post_start(self._spawn)
 
     def _with_privileges(
-        self, assignment: Assignment, body: dict[str, Any], facts: features.EngineFeatures
+        self, assignment: Assignment, body: dict[str, Any], facts: features.EngineFeatures, places: Places
     ) -> dict[str, Any]:
-        """Return a create request with what its container may do beyond the usual sandbox."""
-        options = assignment.spec.container
-        if options and options.host and not options.host.confined:
+        """Return a create request with what its container may do beyond reduced privileges."""
+        options = assignment.spec.container or ContainerOptions()
+        if options.host and not options.host.confined:
             from swarmlet.workloads.containers.host_access import with_access  # noqa: PLC0415 - rare
 
             return with_access(body, options.host, facts, options.read_only_devices)
-        if assignment.file_capabilities and self._allows_root(assignment.spec, facts):
-            return body | {"HostConfig": body["HostConfig"] | {"SecurityOpt": []}}
+        if (level := self._choose_level(assignment, facts)) is not privileges.Level.REDUCED:
+            is_root_of_podman = facts.podman and places.is_root
+            body["HostConfig"] |= privileges.build_settings(
+                level, options, is_root_of_podman=is_root_of_podman
+            )
+        elif assignment.file_capabilities and self._allows_root(assignment.spec, facts):
+            body["HostConfig"]["SecurityOpt"] = []
         return body
+
+    def _choose_level(self, assignment: Assignment, facts: features.EngineFeatures) -> privileges.Level:
+        allows_root = self._allows_root(assignment.spec, facts)
+        return privileges.choose_level(assignment, allows_root=allows_root, guards_cloud=self.guards_cloud)
 
     def _without_raw_sockets(self, assignment: Assignment, facts: features.EngineFeatures) -> tuple[str, ...]:
         """Return a warning if the programs of a container do not get the capabilities in their files."""
@@ -472,8 +483,17 @@ class ContainerDriver:
         name = assignment.spec.image or ""
         command = program_name(assignment.spec.command[0]) if assignment.spec.command else f"of {name}"
         made_for = "" if image is None else image.made_for
+        level = self._choose_level(assignment, facts)
         return exit_states.Program(
-            command, self._node.name, name, made_for, facts.processor, lacks_root, facts.kernel
+            command,
+            self._node.name,
+            name,
+            made_for,
+            facts.processor,
+            lacks_root,
+            facts.kernel,
+            level,
+            facts.snap,
         )
 
     def _cover(self, assignment: Assignment) -> None:

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.text import printable, program_name
 from swarmlet.workloads.containers.identity import ENDED
+from swarmlet.workloads.containers.privileges import Level
 from swarmlet.workloads.exit_reasons import Exit, Hint, from_shell_code
 from swarmlet.workloads.hints import what_lacks
 from swarmlet.workloads.resources.grants import HostPath
@@ -41,17 +42,12 @@ _READ_ONLY = (
     "with a read-only file system, a container can write only to /tmp, /run,"
     " the image's volumes and directories that are empty in the image"
 )
-#: Messages of programs that lack a right in a container, with the explanation. A path beside the message is
-#: shown too.
-_WANTED = (
-    (
-        re.compile(r"read-only file system", re.IGNORECASE),
-        _READ_ONLY,
-    ),
-    (
-        re.compile(r"permission denied|operation not permitted", re.IGNORECASE),
-        "containers have few privileges, even as root",
-    ),
+#: Messages of programs that lack a right in a container. A path beside the message is shown too.
+_UNWRITABLE = re.compile(r"read-only file system", re.IGNORECASE)
+_FORBIDDEN = re.compile(r"permission denied|operation not permitted", re.IGNORECASE)
+_OF_SNAP = (
+    "Docker's snap cannot start a container with reduced privileges or no-new-privileges: install Docker from"
+    " its packages instead"
 )
 #: Messages of programs that have to be root.
 _NEEDS_ROOT = re.compile(
@@ -70,7 +66,7 @@ class Program(NamedTuple):
     """The program to run, and its node; ``made_for`` is the image's processor, ``processor`` the node's.
 
     ``lacks_root`` says whether its image expects to begin as root, which the node does not allow.
-    ``kernel`` is the processor of the node's kernel.
+    ``kernel`` is the processor of the node's kernel, and ``level`` the privileges of the container.
     """
 
     command: str
@@ -80,6 +76,8 @@ class Program(NamedTuple):
     processor: str = ""
     lacks_root: bool = False
     kernel: str = ""
+    level: Level = Level.REDUCED
+    is_in_snap: bool = False
 
     @property
     def is_for_kernel_alone(self) -> bool:
@@ -204,8 +202,11 @@ def hint(output: bytes, program: Program | None = None) -> Hint:
         return Hint(
             f"the image expects to start as root, which this node does not allow; to allow it: {command}"
         )
+    level = program.level if program else Level.REDUCED
     for line in reversed(output.decode(errors="replace").splitlines()[-LAST_LINES:]):
-        for pattern, why in _WANTED:
+        if program and program.is_in_snap and re.match(r"exec \S+: operation not permitted", line):
+            return Hint(_OF_SNAP)
+        for pattern, why in ((_UNWRITABLE, _READ_ONLY), (_FORBIDDEN, level.value)):
             if match := pattern.search(line):
                 paths = (*reversed(_PATH.findall(line[: match.start()])), *_PATH.findall(line[match.end() :]))
                 path = printable(paths[0], _SHOWN) if paths else ""

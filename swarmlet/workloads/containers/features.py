@@ -58,6 +58,8 @@ class EngineFeatures(NamedTuple):
     kernel: str = ""
     #: Whether SELinux confines its containers.
     selinux: bool = False
+    #: Whether it is the snap of Docker, under which a container with ``no-new-privileges`` cannot start.
+    snap: bool = False
 
 
 def read_facts(
@@ -91,6 +93,7 @@ def read_facts(
         reached="bridge" in networks and not rootless,
         containerd=is_containerd(info),
         selinux="name=selinux" in options,
+        snap=str(info.get("DockerRootDir")).startswith("/var/snap/docker/"),
         gpus=read_ways(info, podman=podman),
         maps_root=rootless or "name=userns" in options,
         threads=min(int(info.get("MemTotal") or 0) // _BYTES_A_THREAD, _MOST_THREADS),

@@ -1,8 +1,8 @@
 """Blocks containers from the cloud's metadata service, unless their workloads ask for it.
 
-Each container gets a routing rule for its own address, because the owner's other containers in the same
-network may need the service. The engine chooses that address at the start, so during a start the rule covers
-the container's whole subnet.
+A network in which all containers are blocked gets one routing rule, which no forged address escapes. In any
+other, each has a rule for its own address; so too in the engine's default network, where the owner may start
+containers at any time. The engine chooses that address at the start, so a start blocks the whole subnet.
 """
 
 from __future__ import annotations
@@ -11,15 +11,16 @@ import asyncio
 import contextlib
 import logging
 from collections import Counter
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
+from ipaddress import ip_interface
 from typing import Any, Final
-from urllib.parse import quote
 
 from swarmlet.errors import SwarmletError
 from swarmlet.link.metadata_block import block_sources
 from swarmlet.model.spec import Network
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.engine_errors import GoneError
+from swarmlet.workloads.containers.identity import ENDED, LABEL_HELPER
 from swarmlet.workloads.containers.networks import read_subnets
 from swarmlet.workloads.driver_protocol import Job
 from swarmlet.workloads.resources.grants import Grant
@@ -28,14 +29,21 @@ logger = logging.getLogger(__name__)
 
 #: Marks the containers that are blocked, for all agents of an engine. Those of earlier releases lack it.
 LABEL: Final = "stratoswarm.blocks-metadata"
-_BLOCKED: Final = "/containers/json?filters=" + quote(f'{{"label":["{LABEL}"]}}')
+_DEFAULT_NETWORKS: Final = frozenset({"bridge", "podman"})
 
 
-def list_addresses(containers: Iterable[Mapping[str, Any]]) -> set[str]:
-    """Return the addresses of containers as an engine lists them. Pure."""
-    endpoints = (endpoint for container in containers for endpoint in _networks_of(container).values())
-    found = (endpoint.get(key) for endpoint in endpoints for key in ("IPAddress", "GlobalIPv6Address"))
-    return {address for address in found if address}
+def list_sources(containers: Sequence[Mapping[str, Any]]) -> set[str]:
+    """Return the addresses and subnets to block, from the engine's list of all containers. Pure."""
+    others = (one for one in containers if {LABEL, LABEL_HELPER}.isdisjoint(one["Labels"] or ()))
+    mixed = _DEFAULT_NETWORKS.union(*map(_networks_of, others))
+    blocked = (one for one in containers if LABEL in (one["Labels"] or ()) and one["State"] not in ENDED)
+    return {
+        address if name in mixed else str(ip_interface(f"{address}/{endpoint[length]}").network)
+        for container in blocked
+        for name, endpoint in _networks_of(container).items()
+        for key, length in (("IPAddress", "IPPrefixLen"), ("GlobalIPv6Address", "GlobalIPv6PrefixLen"))
+        if (address := endpoint.get(key))
+    }
 
 
 def _networks_of(container: Mapping[str, Any]) -> Mapping[str, Mapping[str, Any]]:
@@ -86,6 +94,8 @@ class MetadataGuard:
             if subnets:
                 async with self._turn:
                     _set_rules(subnets, keeps_others=True)
+            elif self._blocked:  # its network may be blocked as a whole
+                await self._follow_engine()
             yield
         finally:
             await self._follow_engine(started_in=subnets)
@@ -98,7 +108,7 @@ class MetadataGuard:
             if LABEL in (container["Config"]["Labels"] or {}):
                 names = {container["HostConfig"]["NetworkMode"], *_networks_of(container)}
                 if not names.isdisjoint({"default", "bridge"}):
-                    names |= {"bridge", "podman"}  # the names of the default network
+                    names |= _DEFAULT_NETWORKS
                 return read_subnets([one for one in await engine.ask("/networks") if one["Name"] in names])
         return []
 
@@ -108,8 +118,8 @@ class MetadataGuard:
             # Only now: the list of an earlier turn may lack the container that has just started.
             self._starting -= Counter(started_in)
             with contextlib.suppress(SwarmletError, GoneError):
-                addresses = list_addresses(await self._engine.ask(_BLOCKED))
-                _set_rules({*addresses, *self._starting}, keeps_others=False)
+                sources = list_sources(await self._engine.ask("/containers/json?all=1"))
+                _set_rules({*sources, *self._starting}, keeps_others=False)
 
 
 def _set_rules(sources: Iterable[str], *, keeps_others: bool) -> None:

@@ -243,7 +243,7 @@ class SocketHelpers:
             "HostConfig": {
                 "Mounts": [{"Type": "bind", "Source": source, "Target": "/run/helper"}],
                 "CapDrop": ["ALL"],
-                "SecurityOpt": ["no-new-privileges", "label=disable"],
+                "SecurityOpt": ["label=disable"],  # Docker's snap starts nothing with no-new-privileges
                 "LogConfig": {"Type": "none"},
                 "AutoRemove": True,
                 **host,

@@ -204,7 +204,7 @@ def test_what_loosens_the_sandbox_needs_consent_and_loosens_nothing_else(app: Ap
     app.deploy("--privileged")
     assert app.shell("open", "grep Seccomp: /proc/self/status").split() == ["Seccomp:", "0"]
     assert int(app.shell("hooked", "cat /tmp/hook").split()[1], 16) & 1 << 21, "SYS_ADMIN"
-    assert app.shell("hooked", "grep NoNewPrivs /proc/self/status").split()[1] == "1"
+    assert not int(app.shell("hooked", "grep CapBnd /proc/self/status").split()[1], 16) & 1 << 21
 
 
 @contextlib.contextmanager

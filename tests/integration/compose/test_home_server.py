@@ -451,12 +451,9 @@ def test_an_image_that_no_registry_has_is_built_and_its_earlier_builds_are_remov
             remove_image(engine, tag)
 
 
-def test_a_user_other_than_root_gets_the_capability_that_the_owner_has_granted(
-    home: Home, image: str
-) -> None:
-    home.stratoswarm_ok("nodes", "grant", home.own_node, "--allow", "net-admin")
+def test_programs_gain_privileges_as_under_docker_unless_the_file_forbids_it(home: Home, image: str) -> None:
     usual = f'image: "{image}", user: "1000", command: [sh, -c, "grep NoNewPrivs /proc/self/status; {STAY}"]'
-    services = f"  poll: {{{usual}, cap_add: [NET_RAW]}}\n  plain: {{{usual}}}\n"
+    services = f"  poll: {{{usual}, cap_add: [NET_RAW]}}\n  plain: {{{usual}, x-privileges: reduced}}\n"
     limited = f"  limited: {{{usual}, cap_add: [NET_RAW], security_opt: ['no-new-privileges:true']}}"
     home.stratoswarm_ok("deploy", project(home, "monitor", services + limited))
     for name, flag in (("poll", 0), ("plain", 1), ("limited", 1)):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import subprocess
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
@@ -55,7 +56,25 @@ def test_a_start_script_gives_a_volume_away_and_its_program_has_no_right_left(
     play(tmp_path, uid, act, root=True)
 
 
-def test_root_of_a_container_has_the_rights_of_start_scripts_and_no_others(
+@pytest.mark.parametrize("user", ["0", "77:5"])
+def test_a_container_has_the_privileges_of_docker_run(
+    tmp_path: Path, uid: str, image: str, user: str
+) -> None:
+    words = ("id", "mknod", "raw", "mount")
+    theirs = subprocess.run(
+        ["docker", "run", "--rm", "--user", user, image, *words], capture_output=True, text=True, check=True
+    ).stdout
+
+    async def act(node: WorkloadNode) -> None:
+        await node.run(replace(probe(image, *words, user=user), engine_privileges=True))
+        await node.until_state(State.SUCCEEDED)
+        assert "NoNewPrivs:\t0" in theirs
+        assert await node.output() == theirs
+
+    play(tmp_path, uid, act, root=True)
+
+
+def test_root_with_reduced_privileges_has_the_rights_of_start_scripts_and_no_others(
     tmp_path: Path, uid: str, image: str
 ) -> None:
     async def act(node: WorkloadNode) -> None:

@@ -26,7 +26,7 @@ from swarmlet.manifests.short_forms import (
 from swarmlet.model.cron import read
 from swarmlet.model.devices import name_of
 from swarmlet.model.network_spec import Domain
-from swarmlet.model.spec import Folder, Isolation, Mode, Network, Overlap, Port, Volume
+from swarmlet.model.spec import Folder, Isolation, Mode, Network, Overlap, Port, Privileges, Volume
 from swarmlet.model.workload import OnPartition, RestartPolicy
 from swarmlet.tokens.durations import length_of_time
 
@@ -255,6 +255,11 @@ def add_options(parser: Parser) -> None:
         "--isolation",
         choices=[str(one) for one in Isolation],
         help="strict: run only on nodes whose kernel enforces the whole sandbox",
+    )
+    add(
+        "--privileges",
+        choices=[str(one) for one in Privileges],
+        help="reduced: give a container fewer capabilities than Docker does, and disable setuid programs",
     )
     add(
         "--network",

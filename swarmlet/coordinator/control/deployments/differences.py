@@ -251,6 +251,7 @@ _DESCRIBE: Final = {
     "backup": _backup,
     "domains": _domains,
     "guarded": _guarded,
+    "privileges": lambda _, after: f"{after.privileges or 'reduced'} privileges from its next start",
     "container": _container,
     "pod": lambda _before, _after: "its Kubernetes details, such as labels",
     "together": _together,

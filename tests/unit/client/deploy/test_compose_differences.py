@@ -178,4 +178,10 @@ def test_a_fixed_address_is_kept_free_of_other_services() -> None:
 @pytest.mark.parametrize("top", ["", "x-together: false"])
 def test_a_service_outside_an_external_network_is_kept_out_of_it(top: str) -> None:
     write("networks: [default, proxy]", f"networks: {{proxy: {{external: true}}}}\n{top}", db="")
-    assert [workload.container.own_networks for workload in asked().values()] == [True, True]
+    web, db = asked().values()
+    assert (web.container.own_networks, db.container.own_networks) == (False, True)
+    if not top:  # a forged address does not help in another network
+        assert [[one.name for one in each.together.networks] for each in (web, db)] == [
+            ["default", ""],
+            ["default"],
+        ]

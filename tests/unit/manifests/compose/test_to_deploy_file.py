@@ -237,7 +237,7 @@ def test_what_is_lost_of_many_services_is_told_once() -> None:
             "namespace"
         ),
     ]
-    option = "cap_add: [MKNOD, FSETID]"
+    option = "cap_add: [SYS_NICE, CAP_SYS_NICE]"
     for text, place in (
         (f"{{a: {{image: a, {option}}}}}", "services.a.cap_add (2 entries)"),
         (
@@ -796,7 +796,6 @@ def test_ports_are_published_only_where_docker_would() -> None:
         ('tmpfs: "/t:noexec,mode=700"', "", "services.web.tmpfs"),
         ("labels: [traefik.enable=true]", "", "services.web.labels"),
         ("ports: ['2525:25']", "", "services.web.ports[0]"),
-        ("healthcheck: {test: [CMD, ping, -c1, db]}", "", "services.web.healthcheck.test"),
     ],
 )
 def test_what_would_change_something_is_not_left_out_silently(service: str, network: str, path: str) -> None:

@@ -51,13 +51,15 @@ def test_a_load_balancer_leaves_a_port_to_the_namespace_that_has_it() -> None:
     assert not spec_of(*objects, deployed=Deployed([spec_of(*objects, app="blog")])).ports
 
 
-def test_an_init_container_keeps_the_capabilities_that_only_the_program_drops() -> None:
+def test_a_pod_is_refused_if_its_program_would_keep_a_capability_of_an_init_container() -> None:
     chown = "{name: chown, image: a, securityContext: {capabilities: {drop: [ALL], add: [CHOWN]}}}"
     web = workload(container=DROPS, pod=f"initContainers: [{chown}]")
-    options = spec_of(web).container
-    assert options
+    assert "would keep CHOWN" in str(converted(web).refusals)
+    options = converted(web, without=["capabilities"]).workloads[0].container
     assert {"CHOWN", "SETUID"}.intersection(options.cap_drop) == {"SETUID"}
-    assert "root keeps CHOWN" in str(converted(web).warnings)
+    limited = "securityContext: {runAsUser: 5, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}"
+    options = spec_of(workload(container=limited, pod=f"initContainers: [{chown}]")).container
+    assert (options.no_new_privileges, "CHOWN" in options.cap_drop) == (True, False)
 
 
 # ---- Services

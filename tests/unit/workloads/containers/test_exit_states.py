@@ -147,7 +147,7 @@ ONLY = (
     "with a read-only file system, a container can write only to /tmp, /run, the image's volumes"
     " and directories that are empty in the image"
 )
-NOBODY = "containers have few privileges, even as root"
+NOBODY = "this container has fewer privileges than under Docker (docs/reference/operations.md)"
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,7 @@ from tests.unit.coordinator.control.access.test_scopes import WORD, Lab, lab
 #: The fields that name nothing of the cluster. A field that does belongs into ``references.FIELDS``.
 PLAIN = {
     "WorkloadSpec": """kind command env replicas resources restart on_partition node_type stop_grace_s mode
-        priority parallel retries deadline_s spread_by cloud_metadata restricted guarded
+        priority parallel retries deadline_s spread_by cloud_metadata restricted guarded privileges
         outputs outputs_keep_s port user scratch stop_signal files health update ports pushed
         packages logs secrets volumes schedule isolation container folders backup pull pulled before
         one_off lease_s one_per_core pod domains""",
@@ -69,7 +69,7 @@ PLAIN = {
     "ContainerOptions": """entrypoint init directory numbered never_root shm_mb hosts read_only net_admin
         sysctls ulimits pids scratch_mb scratch_on_disk scratch_from node_name_env
         stdin cap_drop soft_ulimits no_entrypoint file_capabilities dns dns_search dns_opt domain group_add
-        read_only_devices zone_files post_start pre_stop own_networks expand_index""",
+        read_only_devices zone_files post_start pre_stop own_networks expand_index no_new_privileges""",
     "HostAccess": """privileged cap_add cap_drop security_opt device_cgroup_rules devices group_add namespaces
         mounts volumes hooks confined""",
     "Hook": "command user directory env privileged",
