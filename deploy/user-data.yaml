@@ -1,7 +1,7 @@
 #cloud-config
-# User data for Raspberry Pi OS (the file user-data on the boot partition) and other systems with
-# cloud-init. The device joins at its first boot. If the memory cgroup is disabled, as in
-# Raspberry Pi OS, the device enables it in cmdline.txt and reboots once.
+# User data for a machine with cloud-init, which joins at its first boot. If the memory cgroup is
+# disabled, it enables it in cmdline.txt and reboots once. For a card from Raspberry Pi Imager, use
+# --card instead, which keeps your login.
 # The token admits one device until it expires.
 # The device needs Python,
 # and its wheel from  make wheels  as /opt/wheels/swarmlet-0.5.0-*.whl.

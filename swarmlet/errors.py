@@ -590,6 +590,11 @@ class Code:
         "this program has reached its limit of open files",
         "workloads that the cluster has accepted keep running", "close some files, or raise the limit:  ulimit -n 65536",
     )
+    CARD_UNUSABLE: Final = _entry(
+        "SWL-339", UsageError, Exit.USAGE,
+        "cannot prepare the card at {path}: {detail}",
+        "the card is unchanged", "{hint}",
+    )
     # ---- 4xx usage and configuration
     USAGE: Final = _entry(
         "SWL-400", UsageError, Exit.USAGE,

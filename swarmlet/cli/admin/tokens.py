@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import contextlib
 from collections.abc import Callable
 from functools import partial
 from typing import Any
@@ -15,7 +16,7 @@ from swarmlet.cli.output import join_command, listing, recipes, tables
 from swarmlet.cli.parser import CommaList, Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
-from swarmlet.errors import Code, Exit, error, usage_error
+from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model import low_data
 from swarmlet.model.brief_views import Page, TokenRow
 from swarmlet.model.requests import MintRequest, RevokeRequest
@@ -54,7 +55,7 @@ def add_create(parser: Parser) -> None:
     parser.add_argument(
         "--expires",
         metavar="TIME",
-        help="how long the token is valid: 30m, 24h, 7d (default: 1h; with --ephemeral 7d)",
+        help="how long the token is valid: 30m, 24h, 7d (default: 1h; with --ephemeral or --card 7d)",
     )
     parser.add_argument(
         "--uses",
@@ -110,6 +111,11 @@ def add_create(parser: Parser) -> None:
         help="replace this node: the new node gets its name, labels and permissions, and the old node is"
         " removed",
     )
+    parser.add_argument(
+        "--card",
+        metavar="PATH",
+        help="the boot partition of a card from Raspberry Pi Imager: its device joins at the first boot",
+    )
     parser.add_argument("--force", action="store_true", help="allow --expires of more than 7 days")
     parser.add_argument("--qr", action="store_true", help="also print the token as a QR code on stderr")
     add_output(parser, ("table", "json", *join_command.LINES, *recipes.RECIPES))
@@ -149,6 +155,8 @@ def mint(api: Api, request: Callable[..., MintRequest]) -> tuple[MintedView, str
 
 def create(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Mint a token and show it."""
+    if args.card is not None:
+        return _prepare_card(args, api, render)
     minted, token = mint(api, _request(args))
     if args.output == "json":
         import json  # noqa: PLC0415 - only for -o json
@@ -175,9 +183,44 @@ def create(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     return Exit.DONE
 
 
+def _prepare_card(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Mint a token for one device, and add its join to the user data on a card."""
+    if args.ephemeral or args.uses not in {None, 1} or args.qr or args.output != "table":
+        detail = "--card writes a token for one device, and excludes --uses, --ephemeral, --qr and --output"
+        raise usage_error(detail, "run the command once for each card, without those options")
+    try:
+        from swarmlet.cli.admin.card import ORIGINAL, Card  # noqa: PLC0415 - loads yaml
+        from swarmlet.cli.output import user_data  # noqa: PLC0415 - as above
+    except ImportError:
+        raise missing_package("--card", "yaml") from None
+    card = Card(args.card)
+    minted, token = mint(api, _request(args))
+    has_containers = "docker" in minted.allow
+    try:
+        if minted.installer is None:
+            raise error(Code.NO_LINE)
+        commands = recipes.build_card_commands(minted.installer, token, containers=has_containers)
+        card.write(user_data.merge_commands(card.config, commands, minted.jti[:12]))
+    except SwarmletError:
+        api.tokens.revoke(minted.jti, RevokeRequest())
+        raise
+    if earlier := user_data.find_token_id(card.config):
+        with contextlib.suppress(SwarmletError):  # it is of another cluster
+            api.tokens.revoke(earlier, RevokeRequest())
+            render.say(f"the card's earlier token {earlier} is revoked")
+    render.say(f"the card at {card.folder} is ready; your earlier settings apply, and are kept in {ORIGINAL}")
+    if has_containers:
+        render.say("the device installs Docker if it has none, for which it needs internet access")
+    render.say(_revocable(minted))
+    for note in minted.notes:
+        render.warn(note)
+    render.say(f"next: eject the card, and start the device with it before {instant(minted.expires_ms)}")
+    return Exit.DONE
+
+
 def _request(args: argparse.Namespace) -> Callable[..., MintRequest]:
     """Return the request of these options, which lacks its public key."""
-    expires, uses = ("7d", 10) if args.ephemeral else ("1h", 1)
+    expires, uses = ("7d", 10) if args.ephemeral else ("1h" if args.card is None else "7d", 1)
     return partial(
         MintRequest,
         expires_s=length_of_time(expires if args.expires is None else args.expires),

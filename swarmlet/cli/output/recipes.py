@@ -114,10 +114,41 @@ _AGAIN: Final = f"""\
 """
 _DONE: Final = f"sync; touch {_INSTANCE}/swarmlet-done; sync"
 
+#: A device without internet access joins after ten minutes all the same, and runs processes.
+_INSTALL_DOCKER: Final = """\
+if ! command -v docker >/dev/null && ! command -v podman >/dev/null; then
+  for try in $(command -v apt-get >/dev/null && seq 20); do
+    export DEBIAN_FRONTEND=noninteractive
+    dpkg --configure -a || true
+    apt-get update -qq && apt-get install -qq docker.io && break
+    sleep 30
+  done
+  command -v docker >/dev/null || echo "swarmlet: Docker was not installed, so this node runs no containers"
+fi
+"""
+
+#: Overwrites the token in place, since deleted blocks stay readable. cloud-init brings Python.
+_ERASE: Final = """\
+copies=$(grep -rlsF swarm_join_ /var/lib/cloud /run/cloud-init) || true
+python3 - /boot/firmware/user-data /boot/user-data $copies <<'END'
+import os, sys
+token = b"{token}"
+for path in filter(os.path.isfile, sys.argv[1:]):
+    with open(path, "r+b") as file:
+        data = file.read()
+        file.seek(0)
+        file.write(data.replace(token, b"erased".ljust(len(token), b"_")))
+END
+"""
+#: The owner's user data may have a ``power_state`` of its own.
+_RESTART: Final = """\
+[ ! -e /run/swarmlet-restart ] || systemd-run --quiet sh -c 'cloud-init status --wait; systemctl reboot'
+"""
+
 _FOR_DEVICE: Final = (
-    "# User data for Raspberry Pi OS (the file user-data on the boot partition) and other systems with",
-    "# cloud-init. The device joins at its first boot. If the memory cgroup is disabled, as in",
-    "# Raspberry Pi OS, the device enables it in cmdline.txt and reboots once.",
+    "# User data for a machine with cloud-init, which joins at its first boot. If the memory cgroup is",
+    "# disabled, it enables it in cmdline.txt and reboots once. For a card from Raspberry Pi Imager, use",
+    "# --card instead, which keeps your login.",
 )
 _FOR_GROUP: Final = (
     "# User data for a launch template. Each machine joins when it boots, and leaves when it shuts down.",
@@ -188,6 +219,7 @@ def cloud_init(invitation: Invitation) -> str:
         *_block("  - ", _AGAIN),
         "runcmd:",
         *_block("  - ", _MEMORY_CGROUP),
+        *(_block("  - ", _INSTALL_DOCKER) if invitation.containers else ()),
         *_block("  - ", commands),
         "power_state:",
         "  mode: reboot",
@@ -195,6 +227,12 @@ def cloud_init(invitation: Invitation) -> str:
         "  condition: test -e /run/swarmlet-restart",
     ]
     return "\n".join(lines) + "\n"
+
+
+def build_card_commands(installer: Installer, token: str, *, containers: bool) -> dict[str, str]:
+    """Return the scripts to add to the owner's user data, by the key of their list."""
+    join = _by_line(installer, token, then=_ERASE.format(token=token) + _RESTART)
+    return {"bootcmd": _AGAIN, "runcmd": _MEMORY_CGROUP + (_INSTALL_DOCKER if containers else "") + join}
 
 
 def _by_pip(invitation: Invitation) -> tuple[list[str], str]:
@@ -229,7 +267,7 @@ def _by_pip(invitation: Invitation) -> tuple[list[str], str]:
     return setup, "\n".join(commands)
 
 
-def _by_line(installer: Installer, token: str) -> str:
+def _by_line(installer: Installer, token: str, then: str = "") -> str:
     """Return commands that run the one line, again and again until the device has joined or is refused."""
     return f"""\
 pause=0
@@ -243,7 +281,7 @@ while sleep $pause; do
   case $status in {Exit.DONE:d} | {Exit.USAGE:d} | {Exit.REFUSED:d}) break ;; esac
   [ $pause -ge 120 ] || pause=$((pause * 2 + 5))
 done
-{_DONE}
+{then}{_DONE}
 [ $status -eq 0 ]
 """
 
