@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import importlib
+import importlib.util
 import io
 import os
 import pkgutil
@@ -33,7 +34,8 @@ def run(*words: str, code: int = 0, says: str = "", main: Callable[[list[str]], 
 def use(folder: Path) -> None:
     """Load every command, and try those that work alone; all files are below ``folder``."""
     os.environ["XDG_CONFIG_HOME"] = str(folder)
-    for name in ("swarmlet.cli.admin", "swarmlet.client", "swarmlet.manifests"):
+    has_extra = importlib.util.find_spec("cloudpickle") is not None
+    for name in ("swarmlet.cli.admin", "swarmlet.manifests", *(["swarmlet.client"] if has_extra else [])):
         for module in pkgutil.walk_packages(importlib.import_module(name).__path__, f"{name}."):
             importlib.import_module(module.name)
     for words in (["up"], ["down"], ["cluster", "init"], ["cluster", "backup"]):

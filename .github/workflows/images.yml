@@ -134,7 +134,7 @@ jobs:
           name: digest-${{ matrix.target }}-${{ matrix.short }}
           path: digest
           if-no-files-found: error
-          retention-days: 1
+          retention-days: 7
 
   publish:
     name: publish ${{ matrix.image }}

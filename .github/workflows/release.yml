@@ -122,7 +122,7 @@ jobs:
             dist/programs/*-*
             dist/programs/install.sh
           if-no-files-found: error
-          retention-days: 1
+          retention-days: 7
 
   images:
     name: images
@@ -180,9 +180,14 @@ jobs:
     steps:
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
-          pattern: "{wheel-*,sdist,programs}"
+          pattern: "{wheel-*,sdist}"
           path: dist
           merge-multiple: true
+      # By name, so that the step fails if the artifact has expired.
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: programs
+          path: dist
       - name: Write the checksums
         run: cd dist && sha256sum -- * >"$RUNNER_TEMP/SHA256SUMS" && mv "$RUNNER_TEMP/SHA256SUMS" .
       - name: Attest where they come from

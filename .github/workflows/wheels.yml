@@ -134,8 +134,11 @@ jobs:
       - name: Install the wheel and use it
         shell: bash
         run: |
-          python -m pip install --quiet --only-binary :all: out/swarmlet-*-"$PLATFORM".whl
+          wheel=$(echo out/swarmlet-*-"$PLATFORM".whl)
+          python -m pip install --quiet --only-binary :all: "$wheel"
           stratoswarm --version
+          python -P wheels/client_use.py
+          python -m pip install --quiet --only-binary :all: "${wheel}[client]"
           python -P wheels/client_use.py
         env:
           PLATFORM: ${{ matrix.platform }}

@@ -17,9 +17,9 @@
   has() { command -v "$1" >/dev/null 2>&1; }
 
   choose_architecture() {
-    by_pip="pip install 'swarmlet[coordinator]==$version'"
+    by_pip="sudo apt-get install pipx && pipx install 'swarmlet[coordinator]==$version'"
     [ "$(uname -s)" = Linux ] || fail "this installer is for Linux, and this is $(uname -s)" \
-      "pip install swarmlet==$version  gives you the command, for a cluster on another machine"
+      "pipx install swarmlet==$version  gives you the command, for a cluster on another machine"
     case $(uname -m) in
     x86_64) architecture=x86_64 ;;
     aarch64 | arm64) architecture=arm64 ;;

@@ -151,12 +151,11 @@ def _port(port: Port) -> Finding:
 
 
 def firewall(facts: Facts) -> Iterator[Finding]:
-    """Check that visitors reach the published ports: unlike Docker's, they obey the machine's firewall."""
+    """Check that nodes and visitors reach their ports: unlike Docker's, they obey the machine's firewall."""
     published, blocked, program = facts.firewall
     if blocked:
         found = (
-            "no firewall rule allows incoming connections to the published TCP ports"
-            f" {few([*map(str, blocked)], 8)}"
+            f"no firewall rule allows incoming connections to the TCP ports {few([*map(str, blocked)], 8)}"
         )
         fix = _OPEN_PORT.get(program, "add a rule that accepts TCP port {port} to the input chain").format(
             port=blocked[0]
@@ -165,10 +164,10 @@ def firewall(facts: Facts) -> Iterator[Finding]:
             "firewall", WARNING, found, fix + (", and the same for the other ports" if blocked[1:] else "")
         )
     elif blocked is None and program:
-        found = f"{program} may block the published ports; only root can read its rules"
-        yield _finding("firewall", UNKNOWN, found, "sudo swarmlet doctor")
+        fix = "sudo swarmlet doctor" if facts.user.uid else "install nftables, and run this command again"
+        yield _finding("firewall", UNKNOWN, f"{program} is on, but its rules could not be read", fix)
     elif published and blocked is not None:
-        yield _finding("firewall", OK, "no rule on this machine blocks a published port")
+        yield _finding("firewall", OK, "no rule on this machine blocks a port of the cluster")
 
 
 def cluster(facts: Facts) -> Iterator[Finding]:

@@ -38,7 +38,7 @@ from swarmlet.report.status import StatusView
 from swarmlet.system import interpreter
 from swarmlet.system.capabilities import lack_of
 from swarmlet.system.path_access import in_its_place, nearest
-from swarmlet.system.port_holders import holder_of, published_here
+from swarmlet.system.port_holders import holder_of, list_open_ports
 
 _CAP_SYS_ADMIN = 1 << 21
 _CLOCK = SystemClock()
@@ -86,12 +86,14 @@ async def gather_facts(config: Config, settings: Resolution, token: _native.Toke
 
 
 def _firewall(reader: Reader) -> facts.Firewall:
-    if not (published := tuple(published_here())):
+    if not (published := tuple(list_open_ports())):
         return facts.Firewall()
     has_ufw = "ENABLED=yes" in (reader.text("/etc/ufw/ufw.conf") or "")
     program = "ufw" if has_ufw else "firewalld" if reader.exists("/run/firewalld") else ""
     rules = firewall.read_rules()
-    blocked = None if rules is None else tuple(firewall.blocked_ports(rules, published))
+    if rules is None or program not in rules:  # both name their chains after themselves
+        return facts.Firewall(published, None, program)
+    blocked = tuple(firewall.blocked_ports(rules, published))
     return facts.Firewall(published, blocked, program)
 
 

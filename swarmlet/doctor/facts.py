@@ -92,7 +92,7 @@ class User(NamedTuple):
 
 
 class Firewall(NamedTuple):
-    """The published TCP ports of this machine; ``blocked`` is ``None`` if its rules cannot be read."""
+    """The TCP ports that other machines must reach; ``blocked`` is ``None`` if its rules cannot be read."""
 
     published: tuple[int, ...] = ()
     blocked: tuple[int, ...] | None = ()

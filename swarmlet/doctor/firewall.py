@@ -1,4 +1,4 @@
-"""Finds the published ports that the firewall of this machine blocks, from the text of its rules.
+"""Finds the ports that the firewall of this machine blocks, from the text of its rules.
 
 It does not follow packets through chains. Where input is dropped by default, a port counts as open if a rule
 of that table accepts it by number.
@@ -11,8 +11,12 @@ import subprocess
 from collections.abc import Collection, Iterator
 from typing import Final
 
-#: The programs that print the rules. nft also shows those of ufw, firewalld and today's iptables.
-_COMMANDS: Final = (("nft", "-n", "list", "ruleset"), ("iptables-legacy-save", "-t", "filter"))
+#: The programs that print the rules. ufw and Docker bring iptables, but not nft.
+_COMMANDS: Final = (
+    ("nft", "-n", "list", "ruleset"),
+    ("iptables-nft-save", "-t", "filter"),
+    ("iptables-legacy-save", "-t", "filter"),
+)
 _PATH: Final = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
 _INPUT_CHAIN: Final = re.compile(r"hook input[^\n]*\n(.*?)^\t\}", re.MULTILINE | re.DOTALL)
 _DROPS_REST: Final = re.compile(r"^\s*(counter packets \d+ bytes \d+ )?(drop|reject)\b", re.MULTILINE)

@@ -43,6 +43,10 @@ class Use(enum.Enum):
     NODE_PORT = (f"a workload that {_AGENT} publishes", "")
 
 
+#: The agent's own ports, which a firewall may well keep closed.
+_OF_AGENT = {Use.API.name, Use.METRICS.name}
+
+
 class _Listener(NamedTuple):
     """A socket that has a port; ``link`` is the target of its descriptors in /proc."""
 
@@ -59,12 +63,12 @@ def mark(address: str, port: int, use: Use) -> socket.socket:
     return marker
 
 
-def published_here() -> list[int]:
-    """Return the TCP ports that coordinators and agents of this machine have published for other machines."""
+def list_open_ports() -> list[int]:
+    """Return the TCP ports at which coordinators and agents of this machine expect other machines."""
     ports = set[int]()
     for columns in _rows("unix"):
         match columns[-1].split("/"):
-            case [name, number, address, "PUBLISHED" | "NODE_PORT", _] if name == f"@{_MARK}":
+            case [name, number, address, use, _] if name == f"@{_MARK}" and use not in _OF_AGENT:
                 with contextlib.suppress(ValueError):
                     if not ip_address(bytes.fromhex(address)).is_loopback:
                         ports.add(int(number))

@@ -222,4 +222,4 @@ def test_the_installer_names_all_missing_tools(release: Path, tmp_path: Path) ->
 
 def test_the_installer_sends_a_32_bit_machine_to_its_version_on_pypi(release: Path) -> None:
     code, said = install_client(release, uname=DEBIAN["uname"].replace("x86_64", "armv7l"))
-    assert (code, "pip install 'swarmlet[coordinator]==1.0'" in said) == (1, True), said
+    assert (code, "pipx install 'swarmlet[coordinator]==1.0'" in said) == (1, True), said

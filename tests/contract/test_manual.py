@@ -25,8 +25,8 @@ WRAPPED = [
     *("README.md", "SECURITY.md", "deploy/README.md", "deploy/prometheus/README.md"),
     *("docs/index.md", "docs/reference/scripting.md", "docs/develop/glossary.md"),
 ]
-#: A word that may come before a program: ``sudo -E``, a variable, the fields of a crontab.
-PREFIX = re.compile(r"sudo|-E|do|root|[\d*]+|\w+=.*")
+#: A word that may come before a program: ``sudo`` and its option, a variable, the fields of a crontab.
+PREFIX = re.compile(r"sudo|--preserve-env=.*|do|root|[\d*]+|\w+=.*")
 
 
 def commands(text: str) -> Iterator[list[str]]:

@@ -11,6 +11,7 @@ import http.server
 import os
 import platform
 import re
+import shutil
 import subprocess
 import sys
 import threading
@@ -19,6 +20,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+import yaml
 
 from swarmlet import __version__
 from tests.machines import roots
@@ -79,6 +81,34 @@ def test_the_wheels_pass_their_checks_and_name_their_own_version(release: Releas
     assert release.run("fresh/bin/python", "-I", "-c", names) == (
         f"{REPOSITORY}:{__version__} swarmlet=={__version__}\n"
     )
+
+
+#: Makes a Python of Linux one of macOS: pip chooses other packages, and our programs lack what Linux has.
+AS_MACOS = """
+import sys
+if "pip" in sys.orig_argv:
+    import urllib.request  # it would load a module of macOS
+    sys.platform = "darwin"
+else:
+    sys.path.append({folder!r})
+    import other_system
+    other_system.take_away("darwin")
+"""
+
+
+def test_the_client_passes_the_step_of_the_workflow_with_only_its_own_packages(release: Release) -> None:
+    if not (built := [*release.root.glob("wheels/swarmlet-*-py3-none-macosx*.whl")]):
+        pytest.fail("this test needs the wheels of the one before it")
+    (release.root / "out").mkdir()
+    shutil.copy(built[0], release.root / f"out/swarmlet-{__version__}-py3-none-any.whl")
+    release.run(sys.executable, "-m", "venv", "client")
+    (packages,) = release.root.glob("client/lib/*/site-packages")
+    (packages / "as_macos.py").write_text(AS_MACOS.format(folder=str(release.root / "tests/integration")))
+    (packages / "as_macos.pth").write_text("import as_macos\n")
+    workflow = yaml.safe_load((release.root / ".github/workflows/wheels.yml").read_text())
+    (script,) = (step["run"] for step in workflow["jobs"]["client-use"]["steps"] if "run" in step)
+    path = f"{release.root}/client/bin:{os.environ['PATH']}"
+    release.run("bash", "-eo", "pipefail", "-c", script, PLATFORM="any", PATH=path)
 
 
 def test_the_images_keep_their_budgets_and_one_line_installs_the_programs(release: Release, tmp_path) -> None:

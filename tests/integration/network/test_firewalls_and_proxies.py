@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import subprocess
+import sys
 
 import pytest
 
@@ -91,3 +92,17 @@ def test_the_doctor_says_what_a_visitor_finds_at_a_published_port(
     assert found() == ("warning", False)
     shell(home, opening)
     assert found() == ("ok", True)
+
+
+def test_the_doctor_finds_a_blocked_coordinator_without_nft(home: Home) -> None:
+    own.lacking("nft", "iptables")
+    home.up()
+    shell(home, "iptables -A INPUT ! -i lo -p tcp --dport 7946 -j DROP")
+    doctor = f'mount --bind /dev/null "$(command -v nft)"; exec {sys.executable} -m swarmlet.cli.node doctor'
+    done = subprocess.run(
+        home.desk.command(["unshare", "--mount", "sh", "-ec", doctor]),
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert "no firewall rule allows incoming connections to the TCP ports 7946" in done.stdout, done

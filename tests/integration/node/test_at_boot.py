@@ -22,6 +22,7 @@ from tests.fakes.ports import free_port
 from tests.fakes.releases import Signer
 from tests.image import programs
 from tests.integration.harness import eventually
+from tests.integration.joining.test_card import OWNERS, make_card
 from tests.machines import roots
 from tests.machines.machine import HOST, Machine
 from tests.machines.roots import USER
@@ -38,6 +39,12 @@ TRACES = (
     "find / -xdev \\( -name '*swarmlet*' -o -name '*stratoswarm*' \\) ! -path '/download/*';"
     " cat /var/spool/cron/crontabs/* 2>/dev/null | grep -v '^#'; ls /var/lib/systemd/linger 2>/dev/null; true"
 )
+#: Lets cloud-init read the boot partition, as Raspberry Pi OS does.
+AS_ON_A_PI = """\
+datasource_list: [NoCloud]
+datasource: {NoCloud: {seedfrom: "file:///boot/firmware/"}}
+network: {config: disabled}
+"""
 #: The agent's process, by its lock.
 KILL = "kill -9 $(cat /var/lib/swarmlet/agent.lock ~/.local/state/swarmlet/agent.lock 2>/dev/null)"
 
@@ -316,7 +323,9 @@ def test_a_service_keeps_the_proxy_through_which_its_device_joined(tmp_path, clu
         stack.callback(stack.enter_context(subprocess.Popen(words)).kill)
         device = stack.enter_context(Machine(roots.debian(), tmp_path / "device", reaches=[port]))
         download(device, files, "swarmlet-x86_64")
-        join = "sudo -E /download/swarmlet-x86_64 join --at-boot --token-file -"
+        join = (
+            "sudo --preserve-env=https_proxy,no_proxy /download/swarmlet-x86_64 join --at-boot --token-file -"
+        )
         proxy = f"export https_proxy=http://ana:p%40ss@{HOST}:{port}"
         print(device.run(f"{proxy}; {join}", user=USER, stdin=cluster.token()).text)
         device.power_cycle()
@@ -466,3 +475,30 @@ def test_a_unit_takes_updates_through_a_power_cut_and_goes_back_from_a_broken_on
         ).text
         assert "programs/0.9.2" in cluster.ask("logs", "work")
         leaves_no_trace(device, "root")
+
+
+def test_a_card_joins_by_cloud_init_and_keeps_the_login_of_its_owner(tmp_path, cluster) -> None:
+    card = make_card(
+        tmp_path, OWNERS.replace("gärtnerei", "garden").replace("packages:\n- avahi-daemon\n", "").encode()
+    )
+    (card / "meta-data").write_text("instance-id: card\n")
+    (card / "swarmlet.cfg").write_text(AS_ON_A_PI)
+    cluster.ask("cluster", "create-join-token", "--card", str(card))
+    token = re.search(r"swarm_join_\S+", (card / "user-data").read_text())[0]
+    disk = roots.debian(13, "cloud-init", "udev")
+    device = Machine(disk, tmp_path / "device", kernel=roots.kernel(13), reaches=[cluster.port])
+    copy = "mv /boot/firmware/swarmlet.cfg /etc/cloud/cloud.cfg.d/pi.cfg"
+    assert device.run_unbooted(f"cp -r /mnt /boot/firmware && {copy}", card).code == 0
+    with device:
+        device.until("test -e /var/lib/cloud/instance/swarmlet-done", 900)
+        for _ in range(2):
+            device.until(CONNECTED)
+            assert cluster.nodes() == ["garden"]
+            said = device.run("hostname; getent shadow owner; cat ~owner/.ssh/authorized_keys").text
+            assert re.match(
+                r"garden\nowner:\$y\$j9T\$salt\$hash:.*\nssh-ed25519 AAAA owner@laptop\n", said
+            ), said
+            found = device.run("grep -rlF -f - /boot /etc /run /var", stdin=token, check=False)
+            assert found.code, found.text
+            device.run("cloud-init status --wait; sync", check=False)
+            device.power_cycle()
