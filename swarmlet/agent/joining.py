@@ -11,6 +11,7 @@ from swarmlet.agent import step_texts
 from swarmlet.agent.connection.dialer import Dialer
 from swarmlet.agent.host import datadir
 from swarmlet.agent.host.device import Device
+from swarmlet.agent.host.durability import contained, how_fleeting
 from swarmlet.config.check import check_tls
 from swarmlet.discovery.direct import candidates
 from swarmlet.errors import Code, SwarmletError, error
@@ -23,7 +24,7 @@ from swarmlet.join.steps import Steps
 from swarmlet.link.engine import Connection
 from swarmlet.link.messages import Admitted
 from swarmlet.model.ephemeral import is_ephemeral_jti
-from swarmlet.tokens.claims import Claims
+from swarmlet.tokens.claims import OFFERED, Claims, list_allowed
 
 #: Seconds that an approved device tries while nothing answers; its token is valid for twice that time.
 _APPROVED_S = 300.0
@@ -120,12 +121,14 @@ async def become_member(newcomer: Newcomer, steps: Steps) -> Credentials:
         timeout_s=_APPROVED_S if newcomer.paired and newcomer.timeout_s is None else newcomer.timeout_s,
         resumes=not newcomer.paired,
     )
+    # An agent in a container sees only an engine whose socket its owner has mounted.
+    is_offered = config.names_engine or (device.profile.container_engine is not None and contained())
     application = Application(
         token=newcomer.token,
         name=device.profile.node_id,
         profile=device.profile,
         version=__version__,
-        capabilities=step_texts.capabilities(device.profile),
+        capabilities=(*step_texts.capabilities(device.profile), *[OFFERED] * is_offered),
         boot_id=device.boot_id,
         limits=config.limits(),
     )
@@ -135,12 +138,17 @@ async def become_member(newcomer: Newcomer, steps: Steps) -> Credentials:
     except SwarmletError as failure:
         if is_ephemeral_jti(claims.jti) and failure.code in _OF_GROUP:
             raise error(_OF_GROUP[failure.code], **failure.fields) from None
+        if failure.code == Code.TOKEN_USED_UP and how_fleeting(config.data_dir):
+            step = step_texts.rejoin_after_loss(device.profile.node_id)
+            raise error(failure.code, **failure.fields, instead=step) from None
         raise
     if joining.credentials is None:  # join() returns only after the identity was saved
         raise RuntimeError("a join finished without credentials")
     if is_ephemeral_jti(claims.jti):
         await asyncio.to_thread(newcomer.vault.keep_token, newcomer.token)
     engine = device.engine.report
-    if "docker" not in claims.allow and (engine.version or engine.closed):
+    if "docker" not in list_allowed(claims.allow, is_offered=is_offered) and (
+        engine.version or engine.closed
+    ):
         steps.warn(step_texts.containers_not_allowed(joining.credentials.memory.name))
     return joining.credentials

@@ -72,6 +72,15 @@ def containers_not_allowed(name: str) -> str:
     )
 
 
+def rejoin_after_loss(name: str) -> str:
+    """Return the step for a device that may have used its token, and has lost its identity since."""
+    return (
+        f"on the coordinator:  stratoswarm cluster create-join-token --replace {name}  if this device has"
+        " joined before, or else the same without  --replace;  to keep its identity from now on, add  -v"
+        " swarmlet:/data  to  docker run"
+    )
+
+
 def capabilities(profile: Profile) -> tuple[str, ...]:
     """Return the capabilities of this device beyond running processes; the token may grant fewer (T8)."""
     offers = []

@@ -80,6 +80,11 @@ class Config(msgspec.Struct, frozen=True, kw_only=True):
         """The owner's answer whether the connection is metered; ``None`` where the device detects it."""
         return None if self.metered == "auto" else self.metered == "yes"
 
+    @property
+    def names_engine(self) -> bool:
+        """Whether the owner has named the socket of a container engine."""
+        return self.docker_host not in {"auto", "off"}
+
     def is_unisolated(self, enforcement: Enforcement) -> bool:
         """Return whether processes can read each other's files here, and the owner has not accepted that."""
         return not (enforcement.separates_files or self.allow_unisolated)

@@ -234,6 +234,7 @@ than a quarter of the kernel's limit on threads, which depends on the node's mem
 per GB of memory, and never more than 8192.
 
 **SELinux**, which Fedora and RHEL use, lets containers open only files that are labelled for containers.
+Domains have not been tested with it.
 Volumes and secrets are labelled automatically, but the agent never changes the labels of your own files:
 
 - For a host folder, run `sudo chcon -R -t container_file_t -l s0 PATH`. `swarmlet doctor` prints this

@@ -6,6 +6,7 @@ one-use key does (T4), and the coordinator decides whether the token is still va
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -19,6 +20,17 @@ VERSION: Final = 1
 #: All capabilities that a token can allow its nodes; the limit of a token is a subset (T8).
 #: Released agents read tokens with at most eight.
 CAPABILITIES: Final = ("device", "docker", "exec", "gpu", "host-network", "net-admin", "ports", "root")
+#: What a token without ``docker`` may have instead: a device whose owner hands the agent an engine then gets
+#: these capabilities. Such a device names :data:`OFFERED` among those of its join request.
+OFFERED: Final = "offered-docker"
+OFFERED_NO_ROOT: Final = "offered-docker-no-root"
+WHEN_OFFERED: Final = {OFFERED: ("docker", "root"), OFFERED_NO_ROOT: ("docker",)}
+
+
+def list_allowed(allow: Iterable[str], *, is_offered: bool) -> frozenset[str]:
+    """Return the capabilities that the words of a token allow a device, whose owner may offer an engine."""
+    meanings = (WHEN_OFFERED.get(word, (word,)) if is_offered else (word,) for word in allow)
+    return frozenset(CAPABILITIES).intersection(word for words in meanings for word in words)
 
 
 class Claims(msgspec.Struct, frozen=True):
@@ -37,7 +49,7 @@ class Claims(msgspec.Struct, frozen=True):
         max_uses: The most nodes that it may admit.
         cidrs: Networks that it is valid from; empty for any (T7).
         node_classes: Classes that its nodes may have; empty for any (T8).
-        allow: Capabilities that its nodes may have, of :data:`CAPABILITIES`.
+        allow: Capabilities that its nodes may have, of :data:`CAPABILITIES` and :data:`WHEN_OFFERED`.
         name_pattern: A pattern for the names of nodes (``*`` and ``?``); empty for any.
         public_key: The public half of the token's one-use key, 32 bytes.
     """

@@ -48,7 +48,8 @@ docker run --rm -it \\
 
 
 def test_join_in_a_terminal_shows_six_steps_and_ends_by_control_c(cluster: Fleet) -> None:
-    terminal = cluster.show(JOIN)
+    token = cluster.token()
+    terminal = cluster.show(JOIN, token=token)
     shown = terminal.says(READY)
     for number, label in enumerate(("hardware", "reach", "trust", "identity", "class", "ready"), 1):
         assert f"[{number}/6] {label}" in shown
@@ -58,6 +59,12 @@ def test_join_in_a_terminal_shows_six_steps_and_ends_by_control_c(cluster: Fleet
     assert terminal.process.wait(20) == 130
     name = cluster.boxes[-1].name
     eventually(lambda: rootfs.docker("inspect", name).returncode != 0, "--rm removing it")
+
+    refused = cluster.show(JOIN, token=token).says("docker run")
+    step = re.search(r"stratoswarm (cluster create-join-token --replace (\S+))", refused)
+    assert step, refused
+    cluster.show(JOIN, token=cluster.stratoswarm_ok(*step[1].split(), "-q").strip()).says(READY)
+    cluster.ready(step[2])
 
 
 DISCOVER_AND_JOIN = """
@@ -145,7 +152,7 @@ docker run -d \\
 
 
 def test_the_laptop_line_runs_a_container_workload(cluster: Fleet, tmp_path: Path) -> None:
-    box = cluster.begin(LAPTOP, token=cluster.token("--allow", "docker"))
+    box = cluster.begin(LAPTOP)
     box.says(READY)
     name = box.status()["node"]
     assert name == f"{socket.gethostname().lower()}-dev"
@@ -156,7 +163,6 @@ def test_the_laptop_line_runs_a_container_workload(cluster: Fleet, tmp_path: Pat
     assert done.returncode == 0, done.stderr
     assert "hello from a container" in said
     assert "uid 0 gid 0" in said
-    assert "NoNewPrivs:\t1" in said
 
     # The agent copies volumes by a container that it makes of the image's own interpreter.
     script = "stat -c %b /d/sparse || truncate -s 300M /d/sparse"

@@ -79,7 +79,9 @@ def add_create(parser: Parser) -> None:
         default="",
         metavar="LIST",
         help="what the cluster may use on these nodes, comma separated: gpu, docker, device, exec, ports,"
-        " host-network, net-admin; with docker, images may start as root, unless you add no-root",
+        " host-network, net-admin; with docker, images may start as root, unless you add no-root."
+        " Without docker, a node runs containers only if its owner mounts or names the engine's socket;"
+        " no-docker forbids that too",
     )
     parser.add_argument(
         "--cidr",

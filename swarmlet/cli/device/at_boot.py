@@ -37,7 +37,7 @@ from swarmlet.report.local import Command, send_command
 from swarmlet.report.ports import bind_loopback
 from swarmlet.report.status import StatusView
 from swarmlet.system.installation import command, is_one_file
-from swarmlet.tokens.claims import Claims
+from swarmlet.tokens.claims import Claims, list_allowed
 
 if TYPE_CHECKING:
     from swarmlet._native import Token
@@ -206,7 +206,7 @@ def _needs(config: Config, given: Given, allowed: tuple[str, ...] | None, *, is_
     """Return what the service needs; without a token, a new one gets Docker if that is installed."""
     needs = at_boot.needs_of(config, given, ())
     if allowed is not None:
-        return needs._replace(containers="docker" in allowed)
+        return needs._replace(containers="docker" in list_allowed(allowed, is_offered=config.names_engine))
     return needs._replace(containers=engine_socket(paths(config.docker_host)) is not None if is_new else None)
 
 

@@ -30,7 +30,7 @@ from swarmlet.model.profile import Classification, Profile
 from swarmlet.model.records import NodeRecord
 from swarmlet.tokens import check
 from swarmlet.tokens.check import JoinRefusal
-from swarmlet.tokens.claims import CAPABILITIES, Claims
+from swarmlet.tokens.claims import CAPABILITIES, OFFERED, Claims, list_allowed
 
 #: The answer to every device that did not prove possession of a token of this cluster.
 UNPROVEN: Final = Refused(Code.JOIN_REFUSED)
@@ -125,7 +125,8 @@ def judge(applicant: Applicant) -> Admit | Repeat | JoinRefusal:
         return refusal or JoinRefusal(Code.JOIN_REFUSED)
     profile, clamped_words = clamped
     requested = frozenset(applicant.request.capabilities) & frozenset(CAPABILITIES)
-    granted = (requested | _OF_THE_OWNER) & frozenset(applicant.claims.allow)
+    is_offered = OFFERED in applicant.request.capabilities
+    granted = (requested | _OF_THE_OWNER) & list_allowed(applicant.claims.allow, is_offered=is_offered)
     clamped_words += tuple(
         f"the join token does not allow {capability}" for capability in sorted(requested - granted)
     )

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from swarmlet.coordinator.joining.admission_rules import Ceiling
-from swarmlet.coordinator.joining.token_claims import NO_ROOT
+from swarmlet.coordinator.joining.token_claims import NO_DOCKER, NO_ROOT
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import is_of_daemon
 from swarmlet.coordinator.state.names import shown_name
@@ -20,6 +20,7 @@ from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.requests import MintRequest
 from swarmlet.model.workload import WorkloadSpec
+from swarmlet.tokens.claims import OFFERED, WHEN_OFFERED
 
 #: Most names in one sentence.
 _SHOWN = 5
@@ -42,8 +43,11 @@ def inheriting(request: MintRequest, node: NodeRecord, ceiling: Ceiling) -> Mint
             f"the new device takes over the name {node.name}, so --name cannot be used", hint
         )
     asked = {word.strip().lower() for word in request.allow}
-    allow = {*ceiling.allow, *node.capabilities, *asked}
-    if NO_ROOT in asked or not ("docker" in asked or "root" in allow):
+    allow = {*ceiling.allow, *node.capabilities, *asked} - WHEN_OFFERED.keys()
+    offers = () if "docker" in allow else WHEN_OFFERED.keys() & ceiling.allow
+    if not ("docker" in allow or offers):
+        allow.add(NO_DOCKER)
+    if NO_ROOT in asked or not ("docker" in asked or "root" in allow or OFFERED in offers):
         allow = allow - {"root"} | {NO_ROOT}
     node_classes = request.node_classes or ceiling.node_classes
     return replace(request, replace=node.node_uid, allow=tuple(sorted(allow)), node_classes=node_classes)

@@ -22,7 +22,7 @@ from swarmlet.model.digest import sha256_hex
 from swarmlet.model.ephemeral import ephemeral_jti
 from swarmlet.model.requests import MintRequest
 from swarmlet.tokens.check import network
-from swarmlet.tokens.claims import CAPABILITIES, VERSION, Claims
+from swarmlet.tokens.claims import CAPABILITIES, OFFERED, OFFERED_NO_ROOT, VERSION, Claims
 from swarmlet.tokens.durations import short
 
 #: The longest life without ``force``, in seconds (T6).
@@ -37,6 +37,8 @@ REMOVE_AFTER_S: Final = 300
 
 #: In place of a capability: containers never begin as root.
 NO_ROOT: Final = "no-root"
+#: The word by which a request forbids containers also where the owner of a device offers an engine.
+NO_DOCKER: Final = "no-docker"
 
 _HELP: Final = "stratoswarm cluster create-join-token --help"
 _PATTERN: Final = re.compile(r"[a-z0-9*?-]*\Z")
@@ -80,7 +82,9 @@ def build_claims(request: MintRequest, mint: Mint) -> Claims:
         raise error(Code.TOKEN_TOO_LONG_LIVED, asked=short(request.expires_s))
     problems: list[str] = []
     node_classes = _parse_all(request.node_classes, _node_class, problems)
-    allow = _with_root(_parse_all(request.allow, permission, problems))
+    words = _parse_all(request.allow, permission, problems)
+    allow = _list_claimed(words)
+    problems += [f"allow (--allow) has both docker and {NO_DOCKER}"] * ({"docker", NO_DOCKER} <= {*words})
     cidrs = _parse_all(request.cidrs, _cidr, problems)
     endpoints = _parse_all(request.endpoints or mint.endpoints[:MOST_ENDPOINTS], _endpoint, problems)
     problems += _value_problems(request, mint.now_s) + _ephemeral_problems(request)
@@ -185,16 +189,17 @@ def capability(text: str) -> str:
 
 
 def permission(text: str) -> str:
-    """Return the normal form of a capability, or of :data:`NO_ROOT`; errors as :func:`capability`."""
+    """Return the normal form of a capability, or of its refusal; errors as :func:`capability`."""
     word = text.strip().lower()
-    return word if word == NO_ROOT else capability(text)
+    return word if word in {NO_ROOT, NO_DOCKER} else capability(text)
 
 
-def _with_root(allow: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the capabilities of a token: containers may begin as root unless the request forbids that."""
-    if "docker" in allow and NO_ROOT not in allow and "root" not in allow:
-        return (*allow, "root")
-    return tuple(word for word in allow if word != NO_ROOT)
+def _list_claimed(allow: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the words of a token: it allows an offered engine, and root there, unless forbidden."""
+    named = tuple(word for word in allow if word not in {NO_ROOT, NO_DOCKER})
+    if "docker" in allow:
+        return named if NO_ROOT in allow or "root" in allow else (*named, "root")
+    return named if NO_DOCKER in allow else (*named, OFFERED_NO_ROOT if NO_ROOT in allow else OFFERED)
 
 
 def _cidr(text: str) -> str:

@@ -282,6 +282,8 @@ def _host_config(job: Job, facts: EngineFeatures, places: Places, grant: Grant) 
         "RestartPolicy": {"Name": "no"},
         "AutoRemove": False,
     }
+    if spec.proxy and facts.selinux:  # no confined container may connect to the sockets of the agent
+        config["SecurityOpt"].append("label=disable")
     # Servers may listen on port 80 in a network of their own. Docker allows that by default.
     sysctls = {"net.ipv4.ip_unprivileged_port_start": "0"} if facts.podman else {}
     if facts.podman and not facts.maps_root:  # as under Docker, every user may open ping sockets

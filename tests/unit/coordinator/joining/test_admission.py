@@ -121,6 +121,20 @@ def test_what_the_owner_lends_later_is_allowed_from_the_start() -> None:
     assert (verdict.capabilities, verdict.clamped) == (("device", "docker", "root"), ())
 
 
+@pytest.mark.parametrize(
+    ("allow", "requested", "granted"),
+    [
+        ("offered-docker", "docker offered-docker", "docker root"),
+        ("offered-docker-no-root", "docker offered-docker", "docker"),
+        ("offered-docker", "docker", ""),
+        ("", "docker offered-docker", ""),
+    ],
+)
+def test_an_engine_is_used_if_its_owner_offers_it_and_the_token_accepts(allow, requested, granted) -> None:
+    verdict = admit(capabilities=tuple(requested.split()), allow=tuple(allow.split()))
+    assert verdict.capabilities == tuple(granted.split())
+
+
 @pytest.mark.parametrize(("wanted", "given_"), REASONS)
 def test_t10_whoever_proved_possession_gets_the_exact_reason(wanted: str, given_: dict[str, Any]) -> None:
     assert code(**given_) == wanted

@@ -22,6 +22,9 @@ MINT = Mint("c" * 32, "test", bytes(8), (bytes(32),), ("10.0.0.1:7946",), bytes(
         ("docker root", "", "gpu", "docker gpu root"),
         ("docker root", "", "no-root", "docker"),
         ("", "", "docker", "docker root"),
+        ("offered-docker", "", "", "offered-docker"),
+        ("offered-docker", "docker root", "", "docker root"),
+        ("offered-docker", "docker", "", "docker"),
     ],
 )
 def test_the_new_device_may_do_what_the_old_one_could(

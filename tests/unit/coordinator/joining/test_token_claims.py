@@ -38,7 +38,12 @@ def refusal(**given_: Any) -> SwarmletError:
 def test_t6_by_default_a_token_lives_an_hour_and_admits_one() -> None:
     claims = build_claims(wishes(), MINT)
     assert (claims.expires_s - claims.issued_s, claims.max_uses) == (3600, 1)
-    assert (claims.cidrs, claims.node_classes, claims.allow, claims.name_pattern) == ((), (), (), "")
+    assert (claims.cidrs, claims.node_classes, claims.allow, claims.name_pattern) == (
+        (),
+        (),
+        ("offered-docker",),
+        "",
+    )
     assert claims.endpoints == MINT.endpoints
 
 
@@ -48,8 +53,9 @@ def test_t6_by_default_a_token_lives_an_hour_and_admits_one() -> None:
         (("docker",), ("docker", "root")),
         (("docker", "no-root"), ("docker",)),
         (("root", "docker"), ("root", "docker")),
-        (("gpu", "no-root"), ("gpu",)),
-        ((), ()),
+        (("gpu", "no-root"), ("gpu", "offered-docker-no-root")),
+        ((), ("offered-docker",)),
+        (("no-docker",), ()),
     ],
 )
 def test_who_allows_containers_lets_them_begin_as_root_unless_told_otherwise(asked, allowed) -> None:
