@@ -36,6 +36,10 @@ _UNREACHED = {
     "address-unavailable": "this machine has no IP address that can reach that host",
     "connection-refused": "connection refused",
     "timed-out": "the connection timed out",
+    "silent": (
+        "it accepts the connection but says nothing: the coordinator is busy, another program has the port,"
+        " or the line drops large packets"
+    ),
     "reset": "the connection was reset",
     "closed": "the server closed the connection without responding",
 }

@@ -41,6 +41,11 @@ pub const FAST_WRITE_BATCH: usize = 4 * WRITE_BATCH;
 pub const FAST_AFTER: usize = 256 * 1024;
 /// Unsent bytes that the kernel may buffer for a connection (`TCP_NOTSENT_LOWAT`).
 pub const UNSENT_BYTES: u32 = 32 * 1024;
+/// Bytes of a TCP segment to and from a listener. Mobile lines and tunnels often drop larger packets without telling
+/// the sender; these fit the 1,280 bytes that every line with IPv6 must carry. The headers cost 1% more than usual.
+pub const SEGMENT_BYTES: u32 = 1220;
+/// Bytes of a TCP segment in the attempt after a handshake has stalled: they fit every line with IPv4.
+pub const SMALLEST_SEGMENT_BYTES: u32 = 536;
 /// Silence after which TCP probes a connection, unless its heartbeats are rarer.
 pub const KEEPALIVE_MS: Millis = 30_000;
 /// Bytes of heartbeats or acknowledgements that may wait for a peer that does not read.

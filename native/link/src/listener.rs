@@ -10,7 +10,7 @@ use rustls::ServerConfig;
 use socket2::{Domain, Protocol, Socket, Type};
 use swarmlet_core::lease::Millis;
 
-use crate::limits::BACKLOG;
+use crate::limits::{BACKLOG, SEGMENT_BYTES};
 
 /// Limits of a listener.
 #[derive(Clone, Copy, Debug)]
@@ -150,6 +150,8 @@ pub(crate) fn bind(address: SocketAddr, reuse_port: bool) -> io::Result<TcpListe
         // [::] means every address of this host, whatever the system's default.
         socket.set_only_v6(false)?;
     }
+    // Its connections inherit the size and announce it, so it binds both directions, whatever the client is.
+    let _: io::Result<()> = socket.set_tcp_mss(SEGMENT_BYTES);
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;

@@ -219,7 +219,7 @@ def test_every_way_a_connection_ends_has_its_code(reason, code):
     assert at_first_address(plan).feed(Closed(reason, "d")).failure.code == code
 
 
-@pytest.mark.parametrize(("reason", "code"), [("timed-out", "SWL-200"), ("silent", "SWL-201")])
+@pytest.mark.parametrize(("reason", "code"), [("timed-out", "SWL-200"), ("silent", "SWL-200")])
 def test_a_slow_address_gets_a_second_more_patient_round(reason, code):
     """Of a thousand devices that join at once most wait, and the coordinator is silent so long (D1)."""
     plan = Plan(**{**{f: getattr(PLAN, f) for f in PLAN.__struct_fields__}, "names": ("10.0.0.1:7946",)})

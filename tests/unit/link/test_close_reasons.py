@@ -29,7 +29,6 @@ ADDRESS = "10.0.0.1:7946"
         ("certificate-role", "", "SWL-206", "the server is not a coordinator"),
         ("certificate-invalid", "it has expired", "SWL-211", "the server's certificate is not valid"),
         ("protocol-version", "9", "SWL-208", "the coordinator has the earlier version 9"),
-        ("silent", "it says nothing", "SWL-201", "it says nothing"),
         ("protocol", "", "SWL-201", "protocol"),
     ],
 )
@@ -59,3 +58,9 @@ def test_the_words_of_a_peer_cannot_drive_a_terminal_and_long_keys_are_cut():
     fields = ending_of("pin-mismatch", keys, ADDRESS).fields
     assert fields["found"] == "SHA256:" + "a" * 16 + "..."
     assert fields["expected"] == "SHA256:" + "b" * 16 + "..., SHA256:" + "c" * 16 + "..."
+
+
+def test_silence_names_the_line_as_a_possible_cause():
+    ending = ending_of("silent", "it said nothing for 10 s", "192.0.2.1:7946")
+    assert ending.code == "SWL-200"
+    assert "the line drops large packets" in ending.fields["detail"]

@@ -9,9 +9,10 @@ mod inbound;
 mod leases;
 mod outbound;
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::hash::{BuildHasherDefault, Hasher};
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use mio::event::Event as Readiness;
@@ -76,6 +77,8 @@ pub(crate) struct Driver {
     by_id: HashMap<u64, usize, BuildHasherDefault<IdHasher>>,
     /// The connection of each admitted node (server).
     by_node: HashMap<Uid, u64>,
+    /// The addresses whose last handshake stalled (client).
+    stalled: HashSet<SocketAddr>,
     timers: Timers,
     keepers: Keepers,
     gossip: Option<Box<Gossip>>,
@@ -116,6 +119,7 @@ impl Driver {
             free: Vec::new(),
             by_id: HashMap::default(),
             by_node: HashMap::new(),
+            stalled: HashSet::new(),
             timers: Timers::default(),
             keepers: Keepers::default(),
             gossip: None,

@@ -12,7 +12,9 @@ use super::Driver;
 use crate::conn::{Conn, Flushed, Phase, Side};
 use crate::ending::{Ending, seconds};
 use crate::event::Event;
-use crate::limits::{CLOSE_FLUSH_MS, LINGER_MS, READ_TURNS, REVOKED_FLUSH_MS, UNSENT_BYTES};
+use crate::limits::{
+    CLOSE_FLUSH_MS, LINGER_MS, READ_TURNS, REVOKED_FLUSH_MS, SMALLEST_SEGMENT_BYTES, UNSENT_BYTES,
+};
 use crate::mailbox::Dial;
 
 impl Driver {
@@ -27,7 +29,9 @@ impl Driver {
 
     fn try_dial(&mut self, dial: Dial) -> Result<(), Ending> {
         let unconnected = |cause: io::Error| Ending::unconnected(&cause);
-        let socket = begin(dial.address, dial.source).map_err(unconnected)?;
+        let has_stalled = self.stalled.remove(&dial.address);
+        let segment_bytes = has_stalled.then_some(SMALLEST_SEGMENT_BYTES);
+        let socket = begin(dial.address, dial.source, segment_bytes).map_err(unconnected)?;
         if let Some(unheard) = dial.unheard_ms {
             // Without this limit the kernel retransmits ever more rarely, even after the peer is reachable again.
             let patience = Some(Duration::from_millis(unheard));
@@ -204,6 +208,9 @@ impl Driver {
         if is_slow {
             self.shared.stats.refused_slow.up();
         }
+        if conn.phase == Phase::Handshaking && !conn.is_server() {
+            self.stalled.insert(conn.address);
+        }
         match (conn.phase, conn.side) {
             // A stranger that is too slow gets no alert, so that its descriptor is free at once.
             (Phase::Lingering, _) | (Phase::Handshaking, Side::Server { .. }) => {
@@ -295,13 +302,20 @@ pub(super) fn closed(conn: u64, ending: Ending) -> Event {
 }
 
 /// Starts connecting without waiting.
-fn begin(address: SocketAddr, source: Option<SocketAddr>) -> io::Result<TcpStream> {
+fn begin(
+    address: SocketAddr,
+    source: Option<SocketAddr>,
+    segment_bytes: Option<u32>,
+) -> io::Result<TcpStream> {
     let socket = Socket::new(
         Domain::for_address(address),
         Type::STREAM,
         Some(Protocol::TCP),
     )?;
     socket.set_nonblocking(true)?;
+    if let Some(bytes) = segment_bytes {
+        let _: io::Result<()> = socket.set_tcp_mss(bytes);
+    }
     if let Some(source) = source {
         socket.bind(&source.into())?;
     }
