@@ -106,17 +106,18 @@ def starts(facts: Facts) -> Iterator[Finding]:
 
 
 def free_space(facts: Facts) -> Iterator[Finding]:
-    """Check that there is disk space for workloads."""
-    free, total = facts.disk.free_bytes, facts.disk.total_bytes
-    if free is None or total is None:
-        return
-    text = f"{free / 1e9:.1f} of {total / 1e9:.1f} GB free at {facts.disk.path}"
-    fix = f"free some space: du -xh --max-depth=2 {facts.disk.path} | sort -h | tail; docker image prune"
-    ailments = judge(Sample(disk_free=free, disk_total=total)).ailments
-    if not ailments:
-        yield _finding("free space", OK, text)
-    else:
-        yield _finding("free space", FAILED if Ailment.FULL in ailments else WARNING, text, fix)
+    """Check that there is space for workloads on the disks of the data directory and of the engine."""
+    own = facts.disk.path, facts.disk.free_bytes, facts.disk.total_bytes
+    for path, free, total in (own, *facts.engine_disks):
+        if free is None or total is None:
+            continue
+        text = f"{free / 1e9:.1f} of {total / 1e9:.1f} GB free at {path}"
+        fix = f"free some space: du -xh --max-depth=2 {path} | sort -h | tail; docker image prune"
+        ailments = judge(Sample(disk_free=free, disk_total=total)).ailments
+        if not ailments:
+            yield _finding("free space", OK, text)
+        else:
+            yield _finding("free space", FAILED if Ailment.FULL in ailments else WARNING, text, fix)
 
 
 def identity(facts: Facts) -> Iterator[Finding]:

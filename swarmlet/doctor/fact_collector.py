@@ -79,6 +79,7 @@ async def gather_facts(config: Config, settings: Resolution, token: _native.Toke
             nameless=agent is not None and _are_nameless(reader, agent.pid),
         ),
         engine=found,
+        engine_disks=Sensors(nearest(config.data_dir)).read_other_disks(engine.find_folders(found)),
         firewall=_firewall(reader),
         machine=os.uname().machine,
         user=facts.User(os.geteuid(), _CLOCK.wall_ms()),

@@ -9,6 +9,7 @@ from swarmlet.agent.host.mounts import Fleeting
 from swarmlet.hardware.engine import EngineView
 from swarmlet.model.devices import Found
 from swarmlet.model.folders import FoundFolder, ListedFolder
+from swarmlet.model.health import Space
 from swarmlet.model.profile import Enforcement
 from swarmlet.system.capabilities import Lack
 
@@ -112,3 +113,4 @@ class Facts(NamedTuple):
     user: User
     machine: str = ""  # the kernel's processor, as ``uname -m`` names it
     firewall: Firewall = Firewall()
+    engine_disks: tuple[Space, ...] = ()  # those with images or volumes, except that of the data directory

@@ -18,6 +18,7 @@ from swarmlet import decoding
 from swarmlet.hardware.parse_cpu import ARCHITECTURES
 from swarmlet.model.engine_http import END_OF_HEAD, request_head, status_of
 from swarmlet.model.engines import OLDEST_API, PLATFORMS, WIDER, api_in, api_text, no_engine_at, usual_sockets
+from swarmlet.model.image_stores import list_folders
 
 #: Seconds for an answer at the agent's start, and where nothing waits: systemd may have to start the engine.
 TIMEOUT_S, PATIENCE_S = 1.0, 10.0
@@ -137,6 +138,17 @@ def uses_selinux(view: EngineView) -> bool:
         return view.version.startswith("podman") or b'"name=selinux"' in request(view.path, "/info", 5.0)
     except OSError:
         return False
+
+
+def find_folders(view: EngineView) -> tuple[str, ...]:
+    """Return the folders in which an engine keeps images and volumes; none if it does not answer. Blocks."""
+    if view.version is None or view.path is None:
+        return ()
+    try:
+        info = decoding.from_json(request(view.path, "/info", PATIENCE_S).partition(END_OF_HEAD)[2], dict)
+    except (OSError, msgspec.DecodeError, UnicodeDecodeError):
+        return ()
+    return list_folders(info)
 
 
 def is_too_old(version: str) -> bool:

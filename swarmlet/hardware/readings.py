@@ -6,8 +6,9 @@ their files and imports ``psutil``, which counts the rest. This module writes no
 
 from __future__ import annotations
 
+import contextlib
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple, TypeVar
 
 from swarmlet.hardware import parse_memory, parse_sensors, thermal
@@ -15,7 +16,7 @@ from swarmlet.hardware.network import why_metered
 from swarmlet.hardware.power import read_supplies
 from swarmlet.hardware.reader import Reader
 from swarmlet.hardware.system_bus import describe_link, is_metered
-from swarmlet.model.health import Sample
+from swarmlet.model.health import Sample, Space
 
 T = TypeVar("T")
 
@@ -60,7 +61,7 @@ class Sensors:
         self._metered_looks = 0
         self._why_metered = "SWARM_METERED is set to yes" if metered else ""
 
-    def read(self) -> Sample:
+    def read(self, engine_folders: Iterable[str] = ()) -> Sample:
         """Return a sample; a sensor that fails gives an unknown value, never an exception."""
         import psutil  # noqa: PLC0415 - the first seconds of a start do not need this megabyte
 
@@ -92,6 +93,7 @@ class Sensors:
             battery_left=parse_sensors.battery_left(read_supplies(reader)),
             resident=memory_info.rss if memory_info else 0,
             metered=self.read_metered(),
+            engine_disks=self.read_other_disks(engine_folders),
         )
 
     def read_metered(self) -> str:
@@ -110,13 +112,27 @@ class Sensors:
         except OSError:
             return Sample()
         is_stopped = has_given_up(self._reader.text("/proc/self/mountinfo") or "", device)
-        has_no_inodes = status.f_files and not status.f_favail  # btrfs counts none
         return Sample(
-            disk_free=0 if has_no_inodes else status.f_bavail * status.f_frsize,
+            disk_free=_count_free_bytes(status),
             disk_total=status.f_blocks * status.f_frsize,
             disk_read_only=is_stopped or bool(status.f_flag & os.ST_RDONLY),
             disk_noexec=bool(status.f_flag & os.ST_NOEXEC),
         )
+
+    def read_other_disks(self, folders: Iterable[str]) -> tuple[Space, ...]:
+        """Return each disk once that holds one of ``folders``, except that of the data directory."""
+        disks: dict[int, Space] = {}
+        for path in (self._data_dir, *folders):
+            with contextlib.suppress(OSError):
+                status = os.statvfs(path)
+                space = Space(path, _count_free_bytes(status), status.f_blocks * status.f_frsize)
+                disks.setdefault(os.stat(path).st_dev, space)  # noqa: PTH116 - as above
+        return tuple(space for space in disks.values() if space.path != self._data_dir)
+
+
+def _count_free_bytes(status: os.statvfs_result) -> int:
+    has_no_inodes = status.f_files and not status.f_favail  # btrfs counts none
+    return 0 if has_no_inodes else status.f_bavail * status.f_frsize
 
 
 def has_given_up(mountinfo: str, device: int) -> bool:

@@ -40,6 +40,14 @@ class Reading(NamedTuple):
     net_tx: int = 0  # bytes since boot
 
 
+class Space(NamedTuple):
+    """The bytes of the file system that holds a folder."""
+
+    path: str
+    free: int
+    total: int
+
+
 class Sample(NamedTuple):
     """One measurement of a device. Sizes in bytes, temperatures in degrees Celsius; ``None`` is unknown."""
 
@@ -53,6 +61,7 @@ class Sample(NamedTuple):
     disk_total: int | None = None
     disk_read_only: bool = False
     disk_noexec: bool = False
+    engine_disks: tuple[Space, ...] = ()  # those with images or volumes, except that of the data directory
     throttles_at_c: float | None = None
     low_voltage: bool | None = None
     battery_left: float | None = None  # percent, while the device lives on its battery

@@ -21,6 +21,16 @@ def is_containerd(info: Mapping[str, Any]) -> bool:
     return "io.containerd.snapshotter" in str(info.get("DriverStatus"))
 
 
+def list_folders(info: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return the folders in which an engine keeps images and volumes, by its ``/info``.
+
+    The system's containerd does not follow Docker's ``data-root``, and no engine says where it stores.
+    """
+    root = info.get("DockerRootDir")
+    is_apart = is_containerd(info) and "/run/containerd/containerd.sock" in str(info.get("Containerd"))
+    return (*((root, f"{root}/volumes") if root else ()), *(("/var/lib/containerd",) if is_apart else ()))
+
+
 def content_of(inspected: Mapping[str, Any]) -> str:
     """Return a text that only the same image for the engine's processor has, in whatever index it came.
 

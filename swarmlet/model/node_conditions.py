@@ -21,12 +21,14 @@ class Ailment(enum.StrEnum):
     READ_ONLY = "disk-read-only"
     UNWRITABLE = "disk-unwritable"
     FULL = "disk-full"
+    ENGINE_FULL = "engine-disk-full"
     CANNOT_START = "cannot-start"
     NOEXEC = "disk-noexec"
     BATTERY = "battery-low"
     VOLTAGE = "low-voltage"
     HOT = "hot"
     NEARLY_FULL = "disk-nearly-full"
+    ENGINE_NEARLY_FULL = "engine-disk-nearly-full"
     NO_METADATA = "no-metadata"
     METERED = "metered"
 
@@ -67,6 +69,10 @@ class Meaning(NamedTuple):
         return f"{first}, and every {self.leaves_s // 60} min one service is moved to another node"
 
 
+_FREE_ENGINE_DISK = (
+    "on the node,  swarmlet doctor  names the disk, and  docker system df  shows what fills it"
+)
+
 MEANINGS = {
     Ailment.READ_ONLY: Meaning(
         "the node's disk is read-only",
@@ -77,6 +83,9 @@ MEANINGS = {
         "the node cannot write to its disk", "check the node's system log", idle=True
     ),
     Ailment.FULL: Meaning("the node's disk is full", "stop the workload that is filling the disk", idle=True),
+    Ailment.ENGINE_FULL: Meaning(
+        "the disk with the node's images and volumes is full", _FREE_ENGINE_DISK, idle=True
+    ),
     Ailment.CANNOT_START: Meaning(
         "a problem on the node kept a workload from starting",
         "run  swarmlet doctor  on the node",
@@ -102,6 +111,9 @@ MEANINGS = {
         leaves_s=600,
     ),
     Ailment.NEARLY_FULL: Meaning("the node's disk is nearly full", "free some disk space on the node"),
+    Ailment.ENGINE_NEARLY_FULL: Meaning(
+        "the disk with the node's images and volumes is nearly full", _FREE_ENGINE_DISK
+    ),
     Ailment.NO_METADATA: Meaning(
         "the cloud metadata service is failing, and the node would miss an interruption notice",
         "let the agent reach the metadata service; if the machine is not in a cloud, set SWARM_CLOUD=off",

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import NamedTuple
 
-from swarmlet.model.health import DISK_FULL_BYTES, Health, Reading, Sample, is_hot
+from swarmlet.model.health import DISK_FULL_BYTES, Health, Reading, Sample, Space, is_hot
 from swarmlet.model.node_conditions import MEANINGS, Ailment
 
 #: The disk counts as nearly full below this share of the file system, or below this many bytes.
@@ -56,6 +56,7 @@ def judge(sample: Sample, before: Collection[Ailment] = ()) -> Verdict:
         finding
         for finding in (
             _disk(sample, before),
+            _engine_disks(sample.engine_disks, before),
             _noexec(sample),
             _battery(sample, before),
             _voltage(sample),
@@ -81,15 +82,34 @@ def _disk(sample: Sample, before: Collection[Ailment]) -> _Finding | None:
     if sample.disk_free is None or not sample.disk_total:
         return None
     free_mb = sample.disk_free // 1_000_000
-    full = min(DISK_FULL_BYTES, int(sample.disk_total * FULL_SHARE))
-    if sample.disk_free < full * (2 if Ailment.FULL in before else 1):
+    if _is_full(sample.disk_free, sample.disk_total, was_full=Ailment.FULL in before):
         why = f"the disk is full: {free_mb} MB are free, so the node gets no new workloads"
         return _Finding(Ailment.FULL, why, "stop the workload that fills the disk, or free some space")
-    if sample.disk_free < min(DISK_BYTES, int(sample.disk_total * DISK_SHARE)):
+    if _is_nearly_full(sample.disk_free, sample.disk_total):
         return _Finding(
             Ailment.NEARLY_FULL, f"the disk is nearly full: {free_mb} MB are free", "free some space"
         )
     return None
+
+
+def _engine_disks(disks: Sequence[Space], before: Collection[Ailment]) -> _Finding | None:
+    was_full = Ailment.ENGINE_FULL in before
+    for ailment, state, found in (
+        (Ailment.ENGINE_FULL, "full", [d for d in disks if _is_full(d.free, d.total, was_full=was_full)]),
+        (Ailment.ENGINE_NEARLY_FULL, "nearly full", [d for d in disks if _is_nearly_full(d.free, d.total)]),
+    ):
+        for disk in found:
+            why = f"the disk of {disk.path} is {state}: {disk.free // 1_000_000} MB are free"
+            return _Finding(ailment, why, "free some space:  docker system df  shows what fills it")
+    return None
+
+
+def _is_full(free: int, total: int, *, was_full: bool) -> bool:
+    return free < min(DISK_FULL_BYTES, int(total * FULL_SHARE)) * (2 if was_full else 1)
+
+
+def _is_nearly_full(free: int, total: int) -> bool:
+    return free < min(DISK_BYTES, int(total * DISK_SHARE))
 
 
 def _noexec(sample: Sample) -> _Finding | None:

@@ -134,6 +134,9 @@ class EngineWatch:
         self._docker_host = docker_host
         self._privileged = privileged
         self._take(view)
+        #: The folders with the engine's images and volumes. They stay while the engine is away: a full disk
+        #: may have ended it.
+        self.folders: tuple[str, ...] = ()
         #: Returns the socket that containers have used, if any; they use no other.
         self.in_use: Callable[[], str] = str
         #: Called after the engine came, went or changed.
@@ -169,6 +172,7 @@ class EngineWatch:
             if is_retry or signs.has_news(before) or (self.report.version and not signs.sockets):
                 view = await detached(partial(engine.find_engine, where, engine.PATIENCE_S))
                 self._update(view)
+                self.folders = await detached(partial(engine.find_folders, view)) or self.folders
                 pause = min(2 * pause, MOST_SKIPPED) if is_retry else 1
                 due_in = pause if view.lack in {Lack.SILENT, Lack.FOREIGN} else 0
 

@@ -96,7 +96,7 @@ class HealthLoop:
     async def beat(self) -> None:
         """Measure once."""
         parts = self._parts
-        self.sample = await asyncio.to_thread(parts.sensors.read)
+        self.sample = await asyncio.to_thread(parts.sensors.read, parts.node.engine.folders)
         self._lent = await asyncio.to_thread(parts.node.lent) if self._lent else ()
         self._tell(self.sample)
         parts.node.is_metered = bool(self.sample.metered)

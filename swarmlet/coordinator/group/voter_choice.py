@@ -13,7 +13,12 @@ from swarmlet.model.node_conditions import Ailment
 from swarmlet.model.records import NodeRecord
 
 #: Ailments that exclude a node: its messages cost money, or its disk may lose confirmed data.
-_AGAINST: Final = frozenset(Ailment) - {Ailment.HOT, Ailment.NEARLY_FULL, Ailment.NO_METADATA}
+_AGAINST: Final = frozenset(Ailment) - {
+    Ailment.HOT,
+    Ailment.NEARLY_FULL,
+    Ailment.ENGINE_NEARLY_FULL,
+    Ailment.NO_METADATA,
+}
 
 
 def steadiest(

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swarmlet.model.health import Health, Sample
+from swarmlet.model.health import Health, Sample, Space
 from swarmlet.model.node_conditions import Ailment
 from swarmlet.report.readings import judge, to_reading
 
@@ -96,3 +96,15 @@ def test_a_device_on_its_last_charge_takes_no_new_work_until_it_has_some_again()
     assert judge(Sample(battery_left=24.0), low.ailments).ailments == (Ailment.BATTERY,)
     assert judge(Sample(battery_left=25.0), low.ailments).has_room
     assert judge(Sample(battery_left=None), low.ailments).has_room  # plugged in
+
+
+@pytest.mark.parametrize(
+    ("free_mb", "ailments"),
+    [(5000, ()), (150, (Ailment.ENGINE_NEARLY_FULL,)), (9, (Ailment.ENGINE_FULL,))],
+)
+def test_the_fullest_disk_of_the_engine_is_named(free_mb, ailments):
+    disks = Space("/var/lib/containerd", 5 * 10**9, 10**12), Space("/ssd", free_mb * 10**6, 10**12)
+    verdict = judge(Sample(engine_disks=disks))
+    assert verdict.ailments == ailments
+    assert ("/ssd" in verdict.why) == bool(ailments)
+    assert verdict.has_room == (Ailment.ENGINE_FULL not in ailments)

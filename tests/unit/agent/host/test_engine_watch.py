@@ -62,7 +62,7 @@ def test_an_engine_that_does_not_change_is_asked_once(tmp_path: Path) -> None:
             async with fake_engine(tmp_path / "s") as docker:
                 await watched.reports(DOCKER)
                 await watched.idle()
-                assert docker.requests == ["GET /version"]
+                assert docker.requests == ["GET /version", "GET /info"]
             await watched.reports(None)
 
     asyncio.run(run())
@@ -76,7 +76,7 @@ def test_behind_a_socket_that_stays_an_update_is_noticed_and_a_stop_starts_nothi
             await watched.reports(DOCKER)
             pid.unlink()
             await watched.idle()
-            assert docker.requests == ["GET /version"]
+            assert docker.requests == ["GET /version", "GET /info"]
             docker.version["Version"] = "30.0.0"
             pid.write_text("2")
             await watched.reports("docker 30.0.0 (api 1.52)")
