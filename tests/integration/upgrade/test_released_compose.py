@@ -66,7 +66,8 @@ def test_no_container_restarts_and_no_job_runs_again(tmp_path: Path) -> None:
         world.of_cluster = world.of_devices = TODAY
         world.start_coordinator()
         eventually(lambda: "0.4.0" in world.stratoswarm("problems").stdout, "the outdated agent connecting")
-        assert (deploy(world, file), inspect_app(world)) == (unchanged, started)
+        # The job gets the engine's privileges for its next run; with its cap_drop, the service would restart.
+        assert (deploy(world, file), inspect_app(world)) == (unchanged | {"seed": "adjust"}, started)
 
         assert agent.stop() == 0
         world.device("pi", SWARM_ALLOW_EXEC="true")

@@ -16,7 +16,7 @@ from swarmlet.model.deployment_view import Change
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Phase
-from swarmlet.model.spec import ContainerOptions, ImageHealth, Mode
+from swarmlet.model.spec import NETWORK_CAPABILITIES, ROOT_CAPABILITIES, ContainerOptions, ImageHealth, Mode
 from swarmlet.model.workload import (
     RestartPolicy,
     WorkloadSpec,
@@ -99,7 +99,8 @@ def _difference(
         )
         raise error(Code.NAME_TAKEN, name=spec.name, instead=way)
     before = cluster.whole_spec(row.workload_id, row.rollout.next)
-    difference = _change(row, before, _ordered_as(before, begun_before(before, spec)), over=over)
+    after = _keep_reduced(before, _ordered_as(before, begun_before(before, spec)))
+    difference = _change(row, before, after, over=over)
     if difference.change in {Change.UNCHANGED, Change.ADJUST} and has_failed(cluster, row):
         # What it lacked may be there now: an image with the same name, a file on its node.
         return Difference(Change.CREATE, spec, None, "the previous run failed")
@@ -111,6 +112,22 @@ def _ordered_as(before: WorkloadSpec, after: WorkloadSpec) -> WorkloadSpec:
     lists = ((name, getattr(before, name), getattr(after, name)) for name in _UNORDERED)
     same = {name: old for name, old, new in lists if old != new and Counter(old) == Counter(new)}
     return replace(after, **same) if same else after
+
+
+def _keep_reduced(before: WorkloadSpec, after: WorkloadSpec) -> WorkloadSpec:
+    """Return a new version with the reduced privileges of the old one, if they alone would restart it.
+
+    The engine's privileges need no restart, but the settings that withhold some of them do. A container with
+    reduced privileges never had those.
+    """
+    old, new = (spec.container or ContainerOptions() for spec in (before, after))
+    if before.privileges or not after.privileges or old == new:
+        return after
+    held = {"ALL", *ROOT_CAPABILITIES, *(NETWORK_CAPABILITIES if old.net_admin else ())}
+    drops_alike = held.isdisjoint({*old.cap_drop} ^ {*new.cap_drop})
+    is_alike = replace(new, cap_drop=old.cap_drop, no_new_privileges=old.no_new_privileges) == old
+    kept = replace(after, container=before.container, privileges=before.privileges)
+    return kept if drops_alike and is_alike and _keeps_running(before, kept) else after
 
 
 def _change(row: WorkloadRecord, before: WorkloadSpec, spec: WorkloadSpec, *, over: bool) -> Difference:

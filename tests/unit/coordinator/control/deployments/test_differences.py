@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import pytest
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.deployments.differences import Difference, differences
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.rollout import Phase, Rollout
-from swarmlet.model.spec import LogsPolicy, Mode, Port, Volume
+from swarmlet.model.spec import ContainerOptions, LogsPolicy, Mode, Port, Privileges, Volume
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import UpdatePolicy
 from swarmlet.model.workload import RestartPolicy
@@ -71,3 +72,19 @@ def test_a_volume_with_another_name_is_told_as_what_it_leaves_behind() -> None:
     before = {**SERVICE, "volumes": (Volume("data", "data"),)}
     found = difference(before, {"volumes": (Volume("other", "data"),)})
     assert found.detail == "volumes (no longer mounted, and not deleted: data)"
+
+
+@pytest.mark.parametrize(
+    ("options", "more", "change", "privileges"),
+    [
+        ({}, {}, Change.ADJUST, Privileges.ENGINE),
+        ({"cap_drop": ("CHOWN", "MKNOD"), "no_new_privileges": True}, {}, Change.UNCHANGED, UNSET),
+        ({"cap_drop": ("CHOWN", "MKNOD")}, {"env": {"A": "1"}}, Change.UPDATE, Privileges.ENGINE),
+        ({"cap_drop": ("CHOWN", "KILL")}, {}, Change.UPDATE, Privileges.ENGINE),
+    ],
+)
+def test_the_privileges_of_the_engine_restart_nothing(options, more, change, privileges) -> None:
+    reduced = ContainerOptions(cap_drop=("CHOWN",))
+    after = {"container": replace(reduced, **options), "privileges": Privileges.ENGINE, **more}
+    found = difference({**SERVICE, "image": "redis", "container": reduced}, after)
+    assert (found.change, found.spec.privileges) == (change, privileges)
