@@ -93,9 +93,10 @@ class SeparateNetworks:
         for theirs in await self._engine.ask("/networks"):
             if find_overlap(network.subnet, read_subnets([theirs])):
                 name = theirs["Name"]
-                raise _refuse_subnet(
-                    network, f"overlaps the network {name}", f"docker network rm {name},  or "
-                )
+                # Compose leaves the network of a project that moves here; any other may still be needed.
+                is_left = "com.docker.compose.project" in (theirs.get("Labels") or {})
+                step = f"docker network rm {name},  or " if is_left else ""
+                raise _refuse_subnet(network, f"overlaps the network {name}", step)
         if other := find_overlap(network.subnet, interfaces.routed()):
             raise _refuse_subnet(network, f"overlaps {other}, which this node already uses")
 
