@@ -48,6 +48,7 @@ OWNERS = {
     "jsonpatch": {"coordinator/kube/protocol/patches.py"},
     "cffi": {"hardware/nvml.py"},
     "yaml": {
+        "cli/output/user_data.py",
         "cli/render.py",
         "manifests/document.py",
         "manifests/sizes.py",

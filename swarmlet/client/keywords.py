@@ -46,6 +46,7 @@ class ProcessFields(WorkerFields, total=False):
     outputs_keep: str | None
     outputs_keep_s: int | None
     overlap: str | None
+    privileges: str | None
     pull: str | None
     scratch: Words | None
     source: AnyPath | None

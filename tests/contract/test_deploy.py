@@ -123,7 +123,7 @@ CHECKS: dict[str, Callable[[list[str]], None]] = {
 }
 #: Programs of the system whose words are not ours to check; the files they name are.
 OTHERS = {"curl", "pip", "prometheus", "python3", "scp", "sed", "swarmlet/bin/pip", "swarmlet/bin/swarmlet"}
-OTHERS |= {"tofu"}
+OTHERS |= {"pipx", "tofu"}
 DOCUMENTS = ("README.md", "deploy/README.md", "deploy/prometheus/README.md")
 LINES = [(document, line) for document in DOCUMENTS for line in shown(document)]
 
