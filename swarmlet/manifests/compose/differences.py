@@ -143,8 +143,8 @@ class Difference(enum.Enum):
         _NOT + "Swarm templates are not expanded"
     )
     VARIABLE_TEMPLATE = _CHANGES, "environment", "with a template", (
-        "contains a Docker Swarm template, which is not expanded; use $SWARM_NODE_NAME or $SWARM_INDEX "
-        "instead"
+        "contains a Docker Swarm template, which is not expanded unless the whole value is the node's "
+        "Hostname; the program can read the variables SWARM_NODE_NAME and SWARM_INDEX"
     )
     LOG_DRIVER = _CHANGES, "logging.driver", "with an external destination", (
         _NOT + "the service's logs are available only through  stratoswarm logs"

@@ -9,7 +9,7 @@ from __future__ import annotations
 import posixpath
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Mapping
 from typing import Final
 
 from swarmlet.manifests import pasted_text
@@ -77,6 +77,7 @@ _PORT_RANGES: Final = (
 _ANY_PORT: Final = r"(?:(\S+:)?:)?([0-9]{1,5})(/[a-z]+)?\Z"
 #: A template that Swarm fills in for each replica.
 _TEMPLATE: Final = r"\{\{ *\.(Node|Service|Task)\."
+_NODE_NAME: Final = r"\{\{ *\.Node\.Hostname *\}\}"
 #: A range of which one port leads to the target, as ``[ADDRESS:]FIRST-LAST:TARGET[/PROTOCOL]``.
 _PORT_CHOICE: Final = r"((?:\S+:)?[0-9]{1,5})-[0-9]{1,5}(:[0-9]{1,5}(?:/[a-z]+)?)\Z"
 
@@ -292,11 +293,18 @@ class Service(Placement):
         plain = {name: text_of(value) for name, value in pairs_of(environment) if not value.quoted}
         self.unquoted = tuple(name for name, text in plain.items() if respelled(text) != text)
         source = environment or files or self._where
-        self._fields["env"] = source._replace(content=variables | self._variables_of(environment))
+        of_node = [name for name, value in pairs_of(environment) if re.fullmatch(_NODE_NAME, text_of(value))]
+        variables |= self._variables_of(environment, without=of_node)
+        self._fields["env"] = source._replace(content=variables)
+        if of_node:
+            names = [source._replace(content=name) for name in of_node]
+            self._part("container", source, node_name_env=source._replace(content=names))
 
-    def _variables_of(self, environment: Value | None) -> dict[str, Value]:
+    def _variables_of(self, environment: Value | None, without: Container[str] = ()) -> dict[str, Value]:
         variables: dict[str, Value] = {}
         for name, value in pairs_of(environment):
+            if name in without:
+                continue
             if value.content is not None:
                 variables[name] = value
                 if re.search(_TEMPLATE, text_of(value)):

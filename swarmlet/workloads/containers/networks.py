@@ -47,8 +47,8 @@ _RECENT: Final = 48
 _TRIES: Final = 8
 _NO_RANGE: Final = re.compile("address pool|free subnet")
 _NO_RANGE_LEFT: Final = (
-    "the engine's other networks use up all address ranges;"
-    " to free some, run  docker network prune  on the node, then restart the workload"
+    "the engine's other networks use up its address pools; on the node, run  docker network prune,  or add"
+    " default-address-pools to /etc/docker/daemon.json; then restart the workload"
 )
 _MTU: Final = "com.docker.network.driver.mtu"
 
@@ -92,8 +92,8 @@ class ApplicationNetworks:
         try:
             async with self._making:
                 await self._make(name, labels, settings)
-        except SwarmletError as refusal:
-            if not _NO_RANGE.search(str(refusal.fields.get("detail"))):
+        except (SwarmletError, GoneError) as refusal:  # Docker 20.10 answers "not found"
+            if not _NO_RANGE.search(str(refusal)):
                 raise
             raise error(Code.ENGINE_REFUSED, detail=_NO_RANGE_LEFT) from refusal
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -250,3 +251,21 @@ def test_podman_begins_volumes_with_folders_and_has_files_in_volumes(
 
     asyncio.run(run())
     assert {*(cell.place / "tmp").glob("*.tar*")} == temporary, "the image of a copier was left behind"
+
+
+def test_an_app_names_the_address_pools_that_other_networks_use_up(
+    tmp_path: Path, docker_cell: own.Cell
+) -> None:
+    socket = own.dockerd(docker_cell, bridges=True)
+    image = own.loaded(docker_cell, socket, tmp_path)
+    with contextlib.closing(own.answering(socket, docker_cell.place / "log")) as client:
+        for subnet in ("172.18.0.0/15", "172.20.0.0/14", "172.24.0.0/13", "192.168.0.0/16"):
+            client.create_network(subnet.partition("/")[0], ipam={"Config": [{"Subnet": subnet}]})
+
+    async def run() -> None:
+        async with workload_node(tmp_path / "data", engine=str(socket)) as node:
+            await node.run(assignment(image=image, command=("id",), app="shop", together=Together()))
+            last = await node.until_state(State.FAILED)
+            assert "use up its address pools" in last.reason
+
+    asyncio.run(run())

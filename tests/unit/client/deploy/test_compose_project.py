@@ -366,3 +366,14 @@ def test_a_backslash_keeps_a_dollar_sign_between_double_quotes(folder: Path) -> 
     write(folder, compose__yaml="services: {web: {image: web, env_file: .env, environment: [COPY=$TOKEN]}}")
     write(folder, __env='v=1\nTOKEN="\\$argon2id\\$v=19\\$salt $v"\n')
     assert asked()["web"].env == {"v": "1", **dict.fromkeys(("TOKEN", "COPY"), "$argon2id$v=19$salt 1")}
+
+
+def test_the_template_for_the_name_of_the_node_is_expanded(folder: Path) -> None:
+    service = '{image: web, init: true, cap_drop: [KILL], environment: ["SHOP={{ .Node.Hostname }}", A=1]}'
+    write(folder, compose__yaml=f"services:\n  web: {service}\n")
+    web = asked("compose.yaml")["web"]
+    assert (web.env, web.container.node_name_env, web.container.cap_drop) == (
+        {"A": "1"},
+        ("SHOP",),
+        ("KILL",),
+    )
