@@ -39,6 +39,7 @@ from swarmlet.workloads.containers.identity import (
 )
 from swarmlet.workloads.containers.images.inspection import look_into, program_of
 from swarmlet.workloads.containers.images.user_and_paths import Image, Places, read_image, unseen
+from swarmlet.workloads.containers.images.wasted_downloads import WastedDownloads
 from swarmlet.workloads.containers.logins import login_for
 from swarmlet.workloads.containers.pull_progress import watch_pull
 from swarmlet.workloads.containers.request import (
@@ -96,6 +97,7 @@ class Engine:
         self.cover_start: Callable[[str], AbstractAsyncContextManager[object]] = contextlib.nullcontext
         #: The bytes that have arrived of each image that is being pulled, and those that are known.
         self.progress: dict[str, tuple[int, int]] = {}
+        self.wasted = WastedDownloads()
 
     @property
     def has_answered(self) -> bool:
@@ -205,12 +207,13 @@ class Engine:
                     await asyncio.shield(self.tag(before.identity, name))
 
     async def _pull(self, name: str, login: str | None) -> Image:
-        await self.connect()
+        facts = await self.connect()
         if login is None:
             login = await self._in_thread(partial(login_for, name))
         headers = {} if login is None else {"X-Registry-Auth": login}
         target = f"/images/create?{urlencode(_pull_query(name))}"
-        await watch_pull(partial(self.stream, target, "POST", headers=headers), name, self.progress)
+        with self.wasted.guard(name, facts.folders):
+            await watch_pull(partial(self.stream, target, "POST", headers=headers), name, self.progress)
         image = await self.image(name)
         if image is None:
             raise error(Code.ENGINE_MISSING, detail=f"the engine stopped before it finished pulling {name}")

@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from swarmlet.model.image_stores import is_containerd
+from swarmlet.model.image_stores import is_containerd, list_folders
 from swarmlet.model.workload import Resources, WorkloadSpec
 from swarmlet.workloads.containers.gpus import Ways, read_ways
 
@@ -60,6 +60,8 @@ class EngineFeatures(NamedTuple):
     selinux: bool = False
     #: Whether it is the snap of Docker, under which a container with ``no-new-privileges`` cannot start.
     snap: bool = False
+    #: The folders with its images and volumes.
+    folders: tuple[str, ...] = ()
 
 
 def read_facts(
@@ -94,6 +96,7 @@ def read_facts(
         containerd=is_containerd(info),
         selinux="name=selinux" in options,
         snap=str(info.get("DockerRootDir")).startswith("/var/snap/docker/"),
+        folders=list_folders(info),
         gpus=read_ways(info, podman=podman),
         maps_root=rootless or "name=userns" in options,
         threads=min(int(info.get("MemTotal") or 0) // _BYTES_A_THREAD, _MOST_THREADS),

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import os
+import socket
+import threading
 from pathlib import Path
 
 import docker
@@ -15,6 +17,9 @@ from swarmlet.link.stream_targets import ImageTarget
 from swarmlet.model.pull_progress import Fetched, NotFetched, Report
 from swarmlet.model.workload import Kind, WorkloadSpec
 from swarmlet.workloads.containers.images.emulators import is_emulated
+from tests.fakes.images import build_program
+from tests.integration import own_engines as own
+from tests.integration.hostile import fill, small_disk
 from tests.integration.registries import Registry
 from tests.integration.workload_node import WorkloadNode, workload_node
 
@@ -85,3 +90,37 @@ def test_an_emulator_counts_for_its_processor_while_it_is_enabled(tmp_path: Path
     (tmp_path / "qemu-aarch64").write_text(handler.replace("enabled", "disabled"))
     assert not is_emulated("arm64", tmp_path)
     assert not is_emulated("arm64", tmp_path / "none")
+
+
+def test_an_image_that_does_not_fit_is_downloaded_again_only_after_a_change(tmp_path: Path) -> None:
+    own.lacking("dockerd")
+
+    async def act(hub: Registry, engine: Path, filler: Path) -> None:
+        async with workload_node(tmp_path / "data", engine=str(engine)) as node:
+            first, asked = await fetched(node, hub.image), len(hub.questions)
+            assert isinstance(first, NotFetched)
+            assert "again when it has more free space" in first.fields["detail"]
+            assert (await fetched(node, hub.image), len(hub.questions)) == (first, asked)
+
+            assert isinstance(await fetched(node, hub.image, anew=True), NotFetched)
+            assert len(hub.questions) > asked
+            filler.unlink()
+            assert isinstance(await fetched(node, hub.image), Fetched)
+
+    with (
+        small_disk(tmp_path / "ssd", "60m") as ssd,
+        own.cell() as cell,
+        Registry(build_program(tmp_path), 0) as hub,
+    ):
+        hub.socket.close()
+        hub.socket = cell.new_socket(socket.SOCK_STREAM)
+        hub.server_bind()
+        hub.server_activate()
+        threading.Thread(target=hub.serve_forever, daemon=True).start()
+        (cell.place / "data").symlink_to(ssd)
+        engine = own.dockerd(cell)
+        own.answering(engine, cell.place / "log").close()
+        filler = fill(ssd)
+        os.truncate(filler, filler.stat().st_size - 500_000)
+        asyncio.run(act(hub, engine, filler))
+        hub.shutdown()

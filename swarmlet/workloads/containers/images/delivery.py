@@ -51,14 +51,16 @@ class Deliveries:
         name, called = image_of(spec), spec.image or ""
         lock = self._locks.setdefault(name, asyncio.Lock())
         async with lock:
-            processor, present = (await self._engine.connect()).processor, await self._engine.image(name)
+            facts, present = await self._engine.connect(), await self._engine.image(name)
+            processor = facts.processor
             has_own = any(platform.split("/")[1:2] == [processor] for platform in pushed.platforms)
             # 32b09f17 gave the name also to the image for another processor.
             if present is not None and (present.made_for in {"", processor} or not has_own):
                 return
             manifests = await self._manifests(pushed.digest, pushed.size)
             if not await self._has(own_image(manifests, processor), name):
-                await self._pull(manifests, pushed, name, called)
+                with self._engine.wasted.guard(name, facts.folders):
+                    await self._pull(manifests, pushed, name, called)
             await self._remove_earlier(name)
             # The engine has these files now, and a small board has no room for two copies.
             digests = {part.sha256 for _, manifest in manifests.values() for part in manifest.parts()}

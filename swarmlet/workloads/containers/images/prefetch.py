@@ -109,9 +109,11 @@ class Fetcher:
 
     async def _fetch(self, spec: WorkloadSpec, *, anew: bool) -> Fetched:
         """Return the image of a specification once it is here, if this node can run it."""
+        name = image_of(spec)
+        if anew:
+            self._engine.wasted.forget(name)
         if spec.pushed is not None:
             await self._deliveries.bring(spec, spec.pushed)
-        name = image_of(spec)
         image = await pulled_images.find(self._engine, name)
         is_foreign = image is not None and await self._foreign(spec, image) is not None
         if spec.pushed is None and (image is None or anew or is_foreign):
