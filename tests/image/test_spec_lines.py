@@ -64,7 +64,8 @@ def test_join_in_a_terminal_shows_six_steps_and_ends_by_control_c(cluster: Fleet
     step = re.search(r"stratoswarm (cluster create-join-token --replace (\S+))", refused)
     assert step, refused
     cluster.show(JOIN, token=cluster.stratoswarm_ok(*step[1].split(), "-q").strip()).says(READY)
-    cluster.ready(step[2])
+    nodes = cluster.ask("/v1/nodes")["items"]
+    assert [node["state"] for node in nodes if node["name"] == step[2]] == ["ready"]
 
 
 DISCOVER_AND_JOIN = """
