@@ -198,16 +198,18 @@ def test_paths_that_look_alike_keep_their_own_data(home: Home, image: str, tmp_p
 
 
 def test_after_an_edit_no_path_gets_the_data_of_one_that_looks_alike(home: Home, image: str) -> None:
-    def deploy(*mounts: str) -> subprocess.CompletedProcess[str]:
+    def deploy(*mounts: str, options=()) -> subprocess.CompletedProcess[str]:
         service = f'image: "{image}", command: [sh, -c, "{STAY}"], volumes: {[*mounts]}'
-        return home.stratoswarm("deploy", project(home, "e", f"  web: {{{service}}}"))
+        return home.stratoswarm("deploy", project(home, "e", f"  web: {{{service}}}"), *options)
 
     first = "/srv/nas/Фото:/a", "/srv/x-y/data:/b", "/srv/x/y-data:/c", "/srv/tv-shows:/d"
     deploy(*first)
     home.stratoswarm_ok("exec", "web", "--", "touch", "/a/A", "/b/B", "/c/C")
     assert "unchanged" in deploy(*first).stdout
     assert "would lose access to its data" in deploy("/srv/nas/Кино:/a", *first[1:]).stderr
-    said = deploy("/srv/nas/Кино:/e", "/srv/x/y-data:/f", "/srv/tv/shows:/g").stderr
+    moved = "/srv/nas/Кино:/e", "/srv/x/y-data:/f", "/srv/tv/shows:/g"
+    assert "does not get the data that the app had at /a" in deploy(*moved).stderr
+    said = deploy(*moved, options=["--without=volumes"]).stderr
     assert re.findall(r"now holds the data that web previously had at (/\w)", said) == ["/c", "/d"], said
     assert home.stratoswarm_ok("exec", "web", "--", "find", "/e", "/f", "-type", "f") == "/f/C\n"
 

@@ -26,6 +26,8 @@ pytestmark = [
     ),
 ]
 SOURCE = Path(__file__).parents[2] / "fakes/escapes.c"
+#: What Docker's default capabilities add. Its rules for devices still keep such a device from being opened.
+OF_THE_ENGINE = {"a device made here (done)", "packets of any kind (done)", "packets of others (done)"}
 #: What a container that begins as root may do: all of it is about its own files and processes.
 OF_ITS_OWN = {
     "another root directory (done)",
@@ -95,8 +97,10 @@ def test_a_container_stays_inside(device: Device, tmp_path: Path) -> None:
     files = {"/escapes": device.program.read_bytes()}
     with built_image(tmp_path, 'ENTRYPOINT ["/escapes"]', files=files) as image:
         found = device.tried("--user", "1000", "--network", "none", image, "--")
-        as_root = device.tried("--network", "none", image, "--")
+        reduced = device.tried("--privileges", "reduced", "--network", "none", image, "--")
+        usual = device.tried("--network", "none", image, "--")
     assert all_closed(found), found
-    assert len(as_root) >= 40
-    opened = {way for way, state in as_root.items() if state != "closed"}
-    assert opened == OF_ITS_OWN, "root of a container has the container, and nothing else"
+    for as_root, allowed in ((reduced, OF_ITS_OWN), (usual, OF_ITS_OWN | OF_THE_ENGINE)):
+        assert len(as_root) >= 40
+        opened = {way for way, state in as_root.items() if state != "closed"}
+        assert opened == allowed, "root of a container has the container, and nothing else"
