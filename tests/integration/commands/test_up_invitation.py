@@ -47,7 +47,8 @@ def test_a_person_gets_the_line_that_joins_a_device(world: World) -> None:
     assert "swarmlet join --token swarm_join_" in started.text
     assert "allows containers" in started.text
     world.token()
-    assert sorted(token["allow"] for token in world.ask("/v1/tokens")["items"]) == [[], ["docker", "root"]]
+    allowed = sorted(token["allow"] for token in world.ask("/v1/tokens")["items"])
+    assert allowed == [["docker", "root"], ["offered-docker"]]
     assert world.stratoswarm("down").returncode == 0
     started.process.wait(20)
     started.close()

@@ -96,7 +96,7 @@ def test_a_device_joins_once_somebody_compared_its_code(town: Town) -> None:
     town.wait_state("pi", "ready")
     (token,) = town.view("cluster", "token", "ls")["items"]
     assert (token["uses"], token["max_uses"], token["name_pattern"]) == (1, 1, "pi")
-    assert token["allow"] == ["exec"]
+    assert token["allow"] == ["exec", "offered-docker"]
     assert [one["action"] for one in town.view("audit")["items"]][:3] == [
         "admit-node",
         "mint-token",
