@@ -33,6 +33,7 @@ class CauseKind(enum.StrEnum):
     NOT_LISTENING = "not-listening"  # it runs, and does not accept connections on its ports
     NEWER_ON_NODE = "newer-on-node"  # its node has run a version that a restored cluster does not know
     NO_NAMES = "no-names"  # it runs, and does not find other services by name
+    UNSEEN = "unseen"  # its engine is away, so its node sees neither that it runs nor how it ended
 
 
 #: The ways in which a program itself fails.
@@ -102,6 +103,11 @@ class Explained(Protocol):
 def cause_of(item: Explained) -> Cause:
     """Return the cause of a reason; one that was stored before 0.4.0 has none."""
     return item.cause if item.reason and item.cause is not msgspec.UNSET else NO_CAUSE
+
+
+def is_unseen(item: Explained) -> bool:
+    """Return whether the node of a replica cannot confirm its state."""
+    return cause_of(item).kind == CauseKind.UNSEEN
 
 
 def of_error(failure: SwarmletError) -> Cause:

@@ -22,6 +22,7 @@ class Ailment(enum.StrEnum):
     UNWRITABLE = "disk-unwritable"
     FULL = "disk-full"
     ENGINE_FULL = "engine-disk-full"
+    ENGINE_DOWN = "engine-down"
     CANNOT_START = "cannot-start"
     NOEXEC = "disk-noexec"
     BATTERY = "battery-low"
@@ -85,6 +86,11 @@ MEANINGS = {
     Ailment.FULL: Meaning("the node's disk is full", "stop the workload that is filling the disk", idle=True),
     Ailment.ENGINE_FULL: Meaning(
         "the disk with the node's images and volumes is full", _FREE_ENGINE_DISK, idle=True
+    ),
+    Ailment.ENGINE_DOWN: Meaning(
+        "the node's container engine is not responding",
+        "restart the engine on the node, for example with  sudo systemctl restart docker",
+        reaction="services whose containers have exited move to other nodes if they can",
     ),
     Ailment.CANNOT_START: Meaning(
         "a problem on the node kept a workload from starting",

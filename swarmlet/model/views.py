@@ -431,7 +431,7 @@ class WorkloadView(View, frozen=True, kw_only=True):
     an administrator who asks for this workload. ``update`` is set from the second version on. ``leaving`` are
     replicas that end once a copy on another node is healthy; ``stuck`` says why the last move failed.
     ``down`` is true while all replicas are on nodes that are down; ``state`` then is what they reported last.
-    ``condition`` is ``restarting``, ``unhealthy``, ``unreachable`` or ``failing`` while that is so.
+    ``condition`` is ``restarting``, ``unhealthy``, ``unreachable``, ``failing`` or ``unknown``, or empty.
     ``listens`` says whether a replica accepts connections on its published ports; ``None`` if that is not
     known, or if only ports that nobody has missed are closed.
     """

@@ -17,6 +17,7 @@ from swarmlet.model.gpus import Card
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.spec import HealthCheck
 from swarmlet.model.workload import Assignment, Resources
+from swarmlet.workloads.lifecycle.sight import Sight
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.logs.output import LogBuffer
 
@@ -155,6 +156,11 @@ class ExecSession(Protocol):
 
 class Run(Protocol):
     """A running replica."""
+
+    #: What the node sees of it.
+    sight: Sight
+    #: Called at each look without its engine, and when that is back.
+    on_sight: Callable[[], None]
 
     @property
     def note(self) -> str:

@@ -146,6 +146,8 @@ class Reconciler:
         """Connect to the container engine anew, and end the pauses of its replicas."""
         if (engine := self.drivers.used_engine()) is not None:
             engine.lost()  # after an update it may refuse the earlier version of its API
+            if self._has_swept:
+                self._sweep(Kind.CONTAINER)  # of replicas that ended without the engine
         self._parts.start_faults.engine_answers()
         for replica in self._replicas.values():
             if replica.phase is Phase.ADOPTING:
@@ -393,11 +395,13 @@ class Reconciler:
     def sweep(self) -> None:
         """Remove all that is left of assignments that the last snapshot does not list."""
         for kind in self._kinds_seen():
-            keep = lambda: [replica.assignment for replica in self._replicas.values()]  # noqa: E731
-            self._spawn(self.drivers[kind].sweep(keep))
+            self._sweep(kind)
         if not self._has_swept:
             self._has_swept = True
             self._spawn(self._remove_unfinished_copies())
+
+    def _sweep(self, kind: Kind) -> None:
+        self._spawn(self.drivers[kind].sweep(lambda: [one.assignment for one in self._replicas.values()]))
 
     async def _remove_unfinished_copies(self) -> None:
         if await asyncio.to_thread(unfinished_copies.spare_volumes, self._settings.data_dir):

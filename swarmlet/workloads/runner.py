@@ -41,7 +41,8 @@ from swarmlet.workloads.drivers import Drivers
 from swarmlet.workloads.exit_reasons import Exit, Hint, describe
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle.replica import Key, Replica
-from swarmlet.workloads.lifecycle.restarts import restarts_after
+from swarmlet.workloads.lifecycle.restarts import restarts_after, starts_with_node
+from swarmlet.workloads.lifecycle.sight import Sight
 from swarmlet.workloads.lifecycle.transitions import INTERRUPTED
 from swarmlet.workloads.limits import effective
 from swarmlet.workloads.replica_logs import ReplicaLogs
@@ -52,6 +53,12 @@ logger = logging.getLogger(__name__)
 
 #: This failure is no fault of the workload either: the workload begins once there is room.
 _DISK_FULL = Code.DISK_FULL
+
+_WITHOUT_ENGINE = Exit(
+    detail="the node's container engine is not responding, and the container has exited",
+    unseen=True,
+    cause=Cause(CauseKind.INTERRUPTED, Code.ENGINE_MISSING),
+)
 
 #: Seconds between two reports about a file that is being received.
 COMING_S = 3.0
@@ -356,7 +363,10 @@ class Runner:
         try:
             run = await self._drivers[assignment.spec.kind].adopt(job, buffer)
         except Exception as failure:  # noqa: BLE001 - as above
-            self._feed(key, ev.AdoptFailed(attempt, str(_known(failure))))
+            known = _known(failure)
+            if known.code == Code.ENGINE_MISSING:
+                self._feed(key, ev.Sighted(attempt, Sight.UNKNOWN))
+            self._feed(key, ev.AdoptFailed(attempt, str(known)))
             return
         if run is None:
             self._feed(key, ev.NotFound(attempt))
@@ -376,6 +386,7 @@ class Runner:
 
     async def _until_exit(self, replica: Replica, activity: _Activity, run: Run, attempt: int) -> None:
         self._watch_memory(activity)
+        run.on_sight = partial(self._sighted, replica.key, activity, run, attempt)
         watches = (
             [self._spawn(self._watch_devices(replica, activity, attempt))] if activity.spec.devices else []
         )
@@ -388,6 +399,12 @@ class Runner:
                 watch.cancel()
         outcome = await self._keep_outputs(replica, activity, run, outcome)
         self._exited(replica.key, activity, outcome, attempt)
+
+    def _sighted(self, key: Key, activity: _Activity, run: Run, attempt: int) -> None:
+        """Pass on what the node sees of a run; one whose exit code matters ends only by its engine's word."""
+        self._feed(key, ev.Sighted(attempt, run.sight))
+        if run.sight is Sight.GONE and (activity.is_ending or starts_with_node(activity.spec)):
+            run.ended.set_result(_WITHOUT_ENGINE)
 
     async def _outcome(self, activity: _Activity, run: Run) -> Exit:
         """Return how a run ended, without the secrets that its program may have printed."""

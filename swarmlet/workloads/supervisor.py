@@ -261,6 +261,11 @@ class Supervisor:
         return self._committer.trouble is None
 
     @property
+    def has_unwatched(self) -> bool:
+        """Whether a replica waits for news from a container engine that does not answer."""
+        return any(replica.sight for replica in self._replicas.values())
+
+    @property
     def start_fault(self) -> str:
         """Why work lately did not start by a fault of this node; empty when there was none."""
         return self._start_faults.current(self._clock.boot())

@@ -9,6 +9,7 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model.workload import Assignment
 from swarmlet.workloads.driver_protocol import ExecSession, Job, Measure
 from swarmlet.workloads.exit_reasons import Exit
+from swarmlet.workloads.lifecycle.sight import Sight
 from swarmlet.workloads.logs.output import STDOUT, LogBuffer
 
 
@@ -22,6 +23,7 @@ class FakeRun:
         self.port: int | None = None
         self.stubborn = stubborn
         self.paused_until = 0.0
+        self.sight, self.on_sight = Sight.WATCHED, lambda: None
         self.image_check, self.is_warning = None, False
         self.ended: asyncio.Future[Exit] = asyncio.get_running_loop().create_future()
 

@@ -207,14 +207,19 @@ def _runtime() -> str:
     return "runc" if shutil.which("runc") else "crun"
 
 
-def restart_dockerd(made: Cell, **options: bool) -> None:
-    """End the Docker engine of a cell, and start it again a little later."""
+def stop_dockerd(made: Cell) -> None:
+    """End the Docker engine of a cell."""
     pid = made.place / "docker.pid"
     made.start(f"kill $(cat {pid})")
     until = time.monotonic() + START_S
     while pid.exists():
         assert time.monotonic() < until, "the engine does not end"
         time.sleep(0.1)
+
+
+def restart_dockerd(made: Cell, **options: bool) -> None:
+    """End the Docker engine of a cell, and start it again a little later."""
+    stop_dockerd(made)
     time.sleep(1.5)
     answering(dockerd(made, **options), made.place / "log").close()
 

@@ -23,7 +23,7 @@ from swarmlet.link.engine import Link
 from swarmlet.model.devices import Lent
 from swarmlet.model.health import Health, Sample
 from swarmlet.model.low_data import HEARTBEAT_MS
-from swarmlet.model.node_conditions import Ailment
+from swarmlet.model.node_conditions import MEANINGS, Ailment
 from swarmlet.report.health import HealthBoard
 from swarmlet.report.readings import Verdict, judge, to_reading
 from swarmlet.workloads.supervisor import Supervisor
@@ -65,8 +65,18 @@ class HealthLoop:
     def ailments(self) -> tuple[str, ...]:
         """The ailments of this device, as the coordinator receives them."""
         workloads = self._parts.workloads
-        ailments = ailments_of(self._verdict, records=workloads.records, starts=not workloads.start_fault)
+        has_engine = not self._lacks_engine
+        starts = not (has_engine and workloads.start_fault)
+        ailments = ailments_of(self._verdict, records=workloads.records, starts=starts)
+        ailments = ailments if has_engine else (*ailments, str(Ailment.ENGINE_DOWN))
         return (*ailments, str(Ailment.NO_METADATA)) if self._cloud_trouble else ailments
+
+    @property
+    def _lacks_engine(self) -> bool:
+        """Whether an engine is away that this node has used; one that hangs shows only in its replicas."""
+        workloads = self._parts.workloads
+        has_left = workloads.engine_socket() and not self._parts.node.engine.report.version
+        return bool(has_left or workloads.has_unwatched)
 
     @property
     def _cloud_trouble(self) -> str:
@@ -127,6 +137,8 @@ class HealthLoop:
         is_news = not set(verdict.ailments) <= set(previous.ailments)
         self._report("device", verdict.health, verdict.why, verdict.next, is_news=is_news)
         trouble = self._parts.workloads.trouble() or self._parts.workloads.start_fault or None
+        if trouble is None and self._lacks_engine:
+            trouble = MEANINGS[Ailment.ENGINE_DOWN].words
         health = Health.OK if trouble is None else Health.DEGRADED
         self._report("workloads", health, trouble or "", "")
         if self._parts.node.profile.cloud:

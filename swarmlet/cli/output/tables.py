@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from swarmlet.cli.numbers import age, gigabytes, instant, percent_of
 from swarmlet.model.brief_views import NodeRow, TokenRow, WorkloadRow, shown_state, shown_wanted
+from swarmlet.model.causes import is_unseen
 from swarmlet.model.membership import NodeState
 from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
 
@@ -182,9 +183,7 @@ def assignments(item: WorkloadView, now_ms: int) -> Table:
         [
             str(replica.replica),
             replica.node,
-            WorkloadState.SCHEDULED
-            if is_cron and replica.state is AssignmentState.PREPARING
-            else replica.state,
+            _state_of(replica, is_cron=is_cron),
             age(now_ms - replica.since_ms),
             "-" if replica.exit_code is None else str(replica.exit_code),
             "0" if is_cron else str(replica.restarts),
@@ -195,6 +194,14 @@ def assignments(item: WorkloadView, now_ms: int) -> Table:
         for replica in item.assignments
     ]
     return headers, rows
+
+
+def _state_of(replica: AssignmentView, *, is_cron: bool) -> str:
+    if is_unseen(replica):
+        return "unknown"
+    return (
+        WorkloadState.SCHEDULED if is_cron and replica.state is AssignmentState.PREPARING else replica.state
+    )
 
 
 def runs(item: WorkloadView) -> Table:

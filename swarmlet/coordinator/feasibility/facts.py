@@ -311,7 +311,7 @@ def facts_of(  # noqa: PLR0913 - one parameter for each source
         lent=lent,
         strain=strain_of(ailments),
         noexec=Ailment.NOEXEC in ailments,
-        falters=Ailment.CANNOT_START in ailments,
+        falters=Ailment.CANNOT_START in ailments or Ailment.ENGINE_DOWN in ailments,
         metered=Ailment.METERED in ailments,
         storage_gb=node.limits.get("storage_gb"),
         here=here,

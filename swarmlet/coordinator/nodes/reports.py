@@ -18,7 +18,7 @@ from swarmlet.coordinator.sealing.copied_values import without_copies
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Observed, ObservedAck, Problem
-from swarmlet.model.causes import cause_of
+from swarmlet.model.causes import cause_of, is_unseen
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Observation
 
@@ -60,6 +60,10 @@ def with_restart(cluster: ClusterState, observation: Observation) -> Observation
     The store takes an earlier state only with a restart, and would go on saying that the replica runs.
     """
     record = cluster.assignments.get(observation.assignment_id)
+    if record and record.state is AssignmentState.RUNNING and is_unseen(observation):
+        # A new agent without its engine knows only its journal, which may be older than the last report.
+        is_older = observation.state is AssignmentState.PREPARING and observation.restarts == record.restarts
+        return replace(observation, state=record.state) if is_older else observation
     if record is None or record.restarts or observation.restarts:
         return observation
     is_waiting = observation.state in {AssignmentState.ASSIGNED, AssignmentState.PREPARING}

@@ -22,7 +22,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store.work_commands import Steer
 from swarmlet.errors import Code
 from swarmlet.model.agent_facts import UNISOLATED
-from swarmlet.model.causes import cause_of
+from swarmlet.model.causes import cause_of, is_unseen
 from swarmlet.model.membership import NodeState
 from swarmlet.model.node_conditions import NODE_FAULTS, is_ill
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
@@ -100,7 +100,7 @@ def stranded(cluster: ClusterState, now_ms: int) -> Iterator[Move]:
         for record in cluster.live_on(node_uid):
             workload = cluster.workloads[record.workload_id]
             is_stuck = record.state is AssignmentState.PREPARING and cause_of(record).code in _STRANDING
-            is_tied = _never_moves(workload) or workload.changing
+            is_tied = _never_moves(workload) or workload.changing or is_unseen(record)  # it may still run
             if not is_stuck or now_ms - record.state_since_ms < STRANDED_MS or record.stop or is_tied:
                 continue
             target_uid = best_place(cluster, workload, record)

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from typing import Any
 
 from swarmlet.errors import Code
-from swarmlet.model.causes import cause_of
+from swarmlet.model.causes import cause_of, is_unseen
 from swarmlet.model.membership import ONLINE, PAST, Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -136,6 +136,8 @@ def is_in_place(record: AssignmentRecord, spec: WorkloadSpec, node: NodeRecord |
 
 def was_in_place(record: AssignmentRecord, spec: WorkloadSpec) -> bool:
     """Return whether a replica was in order at its last report; its node may be offline by now."""
+    if is_unseen(record):
+        return False
     if record.state is AssignmentState.RUNNING:
         return not record.stop and (spec.health is None or record.healthy_ms is not None)
     return not record.stop and spec.mode is Mode.CRON and record.state is AssignmentState.PREPARING

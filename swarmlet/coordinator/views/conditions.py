@@ -12,7 +12,7 @@ from swarmlet.coordinator.state.cluster_state import ClosedPorts, ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.workload_status import WorkloadStatus
 from swarmlet.coordinator.views.schedules import last_failure, missed_run
-from swarmlet.model.causes import CRASHES, Cause, CauseKind, Why, cause_of
+from swarmlet.model.causes import CRASHES, Cause, CauseKind, Why, cause_of, is_unseen
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
@@ -36,23 +36,31 @@ class Condition(enum.StrEnum):
     UNHEALTHY = "unhealthy"
     UNREACHABLE = "unreachable"
     FAILING = "failing"  # the last run of its schedule has failed, or one is overdue
+    UNKNOWN = "unknown"  # no replica is seen to run, because a container engine is away
 
 
 def with_condition(
     cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus, now_ms: int
 ) -> WorkloadStatus:
     """Return a status with its condition, and with the reason for that."""
+    if status.cause.kind == CauseKind.UNSEEN and status.state in _ACTIVE and not status.running:
+        return status._replace(condition=Condition.UNKNOWN)
     if row.spec.mode is Mode.CRON:
         return _of_schedule(cluster, row, status, now_ms)
-    if status.state not in _ACTIVE or row.spec.mode is Mode.BATCH:
-        return status
+    is_service = status.state in _ACTIVE and row.spec.mode is not Mode.BATCH
+    return _of_service(cluster, row, status, now_ms) if is_service else status
+
+
+def _of_service(
+    cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus, now_ms: int
+) -> WorkloadStatus:
     present = present_replicas(cluster, row)
     if waiting := next((one for one in present if one.reason and one.cause == status.cause), None):
         status = status._replace(reason=counted_down(status.reason, waiting, now_ms))
     tried = [
         (one, cluster.listening.get(one.assignment_id))
         for one in present
-        if one.state is AssignmentState.RUNNING
+        if one.state is AssignmentState.RUNNING and not is_unseen(one)
     ]
     closed = {
         one.assignment_id: cluster.closed_ports.get(one.assignment_id, ClosedPorts()) for one, _ in tried

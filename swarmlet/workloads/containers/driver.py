@@ -338,7 +338,7 @@ class ContainerDriver:
         await self._attach(run, buffer)
         self._cover(assignment)
         await self._start(run)
-        run.is_started = True
+        self._ends.note_start(run)
         if not run.unsure:
             await run.settle()
 
@@ -553,7 +553,7 @@ class ContainerDriver:
                     network_of=container.labels.get(identity.LABEL_NETWORK_OF, ""),
                 ),
             )
-            adopted.is_started = True
+            self._ends.note_start(adopted)
             _attach_hooks(adopted, assignment.spec, buffer)
             adopted.image_check = image and _image_check(job, image)
             await self._ends.opened()

@@ -1,4 +1,7 @@
-"""Learns when containers end: from the engine's events, and by a look at all of them now and then."""
+"""Learns when containers end: from the engine's events, and by a look at all of them now and then.
+
+While the engine is away, it looks for their processes: containers may outlive an engine.
+"""
 
 from __future__ import annotations
 
@@ -14,10 +17,12 @@ from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.workloads.containers import exit_states, identity
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.output import Link
+from swarmlet.workloads.containers.process_search import find_running
 from swarmlet.workloads.containers.run import ContainerRun
 from swarmlet.workloads.containers.stream import EngineStreamError
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.exit_reasons import Exit
+from swarmlet.workloads.lifecycle.sight import Sight
 
 #: Seconds between two listings of the containers, because an engine can lose an event.
 RESYNC_S = 60.0
@@ -25,6 +30,8 @@ RESYNC_S = 60.0
 WATCH_S = 20.0
 #: Longest pause between two tries to reach the engine, in seconds.
 RETRY_MAX_S = 5.0
+#: Seconds between two looks for processes; an engine that is back before the first one is not reported.
+AWAY_S = 5.0
 #: Events that report a container's end, of Docker and of Podman.
 END_EVENTS = ("die", "died", "destroy", "remove")
 _UNSTARTED = "the container engine stopped before the container started"
@@ -60,6 +67,9 @@ class EndWatcher:
         self.runs: dict[str, ContainerRun] = {}
         self._watch: asyncio.Task[None] | None = None
         self._wanted = asyncio.Event()
+        self._search: asyncio.Task[None] | None = None
+        #: Whether the processes of a container were ever found; an agent in a container finds none.
+        self._sees_processes = False
 
     def watch(self, run: ContainerRun) -> None:
         """Begin to watch a container."""
@@ -67,6 +77,45 @@ class EndWatcher:
         self._wanted.set()
         if self._watch is None or self._watch.done():
             self._watch = self._spawn(self._watch_events())
+
+    def note_start(self, run: ContainerRun) -> None:
+        """Record that a container was started, and learn from it whether this agent sees processes."""
+        run.is_started = True
+        if not self._sees_processes:
+            self._spawn(self._try_search())
+
+    async def _try_search(self) -> None:
+        await self._find_running()
+
+    async def _find_running(self) -> set[str] | None:
+        """Return the containers that have processes, or ``None`` if this agent cannot tell."""
+        running = await asyncio.to_thread(find_running, [*self.runs])
+        self._sees_processes |= bool(running)
+        return running if self._sees_processes else None
+
+    def _lose_sight(self) -> None:
+        for run in self.runs.values():
+            run.sight = run.sight or Sight.UNKNOWN
+        if self._search is None or self._search.done():
+            self._search = self._spawn(self._search_processes())
+
+    async def _search_processes(self) -> None:
+        while self.runs:
+            await asyncio.sleep(AWAY_S)
+            started = [run for run in self.runs.values() if run.is_started]
+            running = await self._find_running()
+            for run in started:
+                if running is None:
+                    _tell(run, Sight.UNKNOWN)
+                else:
+                    _tell(run, Sight.ALIVE if run.container_id in running else Sight.GONE)
+
+    def _regain_sight(self) -> None:
+        if self._search is not None:
+            self._search.cancel()
+            self._search = None
+            for run in [*self.runs.values()]:
+                _tell(run, Sight.WATCHED)
 
     def leave(self, run: ContainerRun) -> None:
         """Stop watching a container."""
@@ -99,6 +148,7 @@ class EndWatcher:
                     self._link.up.set()
                     failures = 0
                     await self._resync(earlier)
+                    self._regain_sight()
                     await self._read_events(reader)
                 self._engine.lost()  # the engine may come back as another version
             except EngineStreamError as failure:
@@ -107,6 +157,7 @@ class EndWatcher:
             except SwarmletError as failure:
                 self._report(str(failure))
             self._link.lost()
+            self._lose_sight()
             await asyncio.sleep(min(RETRY_MAX_S, 0.25 * 2.0**failures))
             failures = min(failures + 1, 10)
 
@@ -143,8 +194,9 @@ class EndWatcher:
 
     async def _end(self, run: ContainerRun) -> None:
         """Record the end that an event reported; try again until the engine returns the container's state."""
-        failures = 0
-        while not await self.settle(run):
+        failures, breaks = 0, self._link.breaks  # an engine that stops ends its containers first
+        while not await self.settle(run, unseen=self._link.breaks > breaks):
+            run.sight = run.sight or Sight.UNKNOWN
             await asyncio.sleep(min(RETRY_MAX_S, 0.25 * 2.0**failures))
             failures = min(failures + 1, 10)
 
@@ -171,6 +223,12 @@ class EndWatcher:
         elif run.unsure and state.get("Status") == "created":
             run.ended.set_result(_interrupted(_UNSTARTED))
         return True
+
+
+def _tell(run: ContainerRun, sight: Sight) -> None:
+    if not run.ended.done():
+        run.sight = sight
+        run.on_sight()
 
 
 def _interrupted(why: str) -> Exit:

@@ -18,6 +18,7 @@ from swarmlet.workloads.containers.request import read_measure
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
 from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.hints import why_unfit
+from swarmlet.workloads.lifecycle.sight import Sight
 from swarmlet.workloads.logs.output import LogBuffer
 
 if TYPE_CHECKING:
@@ -76,6 +77,8 @@ class ContainerRun:
         self.lacked_root: Callable[[], Awaitable[None]] | None = None
         self._is_interrupted = False
         self.paused_until = 0.0
+        self.sight = Sight.WATCHED
+        self.on_sight: Callable[[], None] = lambda: None
         self.image_check: HealthCheck | None = None
         self._began_s = asyncio.get_running_loop().time()
         self._engine = engine

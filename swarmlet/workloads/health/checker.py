@@ -107,7 +107,7 @@ async def check_once(run: Run, check: HealthCheck) -> rules.Problem | None:
         # A fault of the agent must not end the checks of a replica.
         logger.exception("a health check failed", extra={"port": port})
         problem = f"could not be checked: {type(fault).__name__}"
-    if problem and run.paused_until >= began:
+    if problem and (run.sight or run.paused_until >= began):
         return None
     return rules.Problem(problem and f"{rules.asked(check, port)} {problem}", output)
 

@@ -13,6 +13,7 @@ from swarmlet.model.causes import NO_CAUSE, Cause
 from swarmlet.model.spec import Schedule, StartOrder
 from swarmlet.model.workload import Observation
 from swarmlet.workloads.exit_reasons import Exit
+from swarmlet.workloads.lifecycle.sight import Sight
 
 
 class Timer(enum.StrEnum):
@@ -167,6 +168,12 @@ class Remarked(Attempted, frozen=True):
     """The replica runs on, as healthy as before, with a fault that its user should know."""
 
     reason: str
+
+
+class Sighted(Attempted, frozen=True):
+    """The engine of the replica's container is away, or back; ``sight`` is what the node sees now."""
+
+    sight: Sight
 
 
 class GivenUp(Attempted, frozen=True):

@@ -26,7 +26,7 @@ from typing import Any
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind
+from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind, cause_of
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.steps import steps_of, title_of
@@ -62,6 +62,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
         ev.NotFound: _phases(Phase.WAITING, Phase.BACKING_OFF, Phase.RESTING, Phase.ENDED),
         ev.AdoptFailed: _phases(Phase.ADOPTING),
         ev.AdoptDue: _phases(Phase.ADOPTING),
+        ev.Sighted: _phases(Phase.ADOPTING),
         ev.StopAsked: _phases(Phase.ADOPTING),
         ev.Dropped: _phases(Phase.ADOPTING),
         ev.LeaseLapsed: _phases(Phase.ADOPTING),
@@ -95,6 +96,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
         ev.Healthy: _phases(Phase.RUNNING),
         ev.Unhealthy: _phases(Phase.RUNNING),
         ev.Remarked: _phases(Phase.RUNNING),
+        ev.Sighted: _phases(Phase.RUNNING),
         ev.GivenUp: _phases(Phase.STOPPING),
         ev.Overdue: _phases(Phase.STOPPING),
         ev.StopAsked: _phases(Phase.STOPPING),
@@ -120,6 +122,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
         ev.Healthy: _phases(Phase.STOPPING),
         ev.Unhealthy: _phases(Phase.STOPPING),
         ev.Remarked: _phases(Phase.STOPPING),
+        ev.Sighted: _phases(Phase.STOPPING),
         ev.GivenUp: _phases(Phase.STOPPING),
         ev.Overdue: _phases(Phase.STOPPING),
         ev.StopAsked: _phases(Phase.STOPPING),
@@ -132,6 +135,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
         ev.Healthy: _phases(Phase.KILLING),
         ev.Unhealthy: _phases(Phase.KILLING),
         ev.Remarked: _phases(Phase.KILLING),
+        ev.Sighted: _phases(Phase.KILLING),
         ev.GivenUp: _phases(Phase.KILLING),
         ev.Overdue: _phases(Phase.KILLING),
         ev.StopAsked: _phases(Phase.KILLING),
@@ -305,6 +309,26 @@ def _remarked(replica: Replica, event: ev.Remarked, now: Now) -> Step:
     return _judged(replica, now, event.reason, NO_CAUSE, replica.healthy_ms)
 
 
+def _sighted(replica: Replica, event: ev.Sighted, now: Now) -> Step:
+    """Report what the node sees of a run. Its state stays: only an end lets another run begin."""
+    if replica.state is AssignmentState.ASSIGNED or replica.sight is event.sight:
+        return replica, ()
+    cause = cause_of(replica)
+    has_check = replica.assignment.spec.health is not None or cause.kind == CauseKind.CHECK_PENDING
+    if has_check and replica.healthy_ms is None and not event.sight:
+        replica = replace(replica, since_ms=now.ms)  # an update gives it the whole time to pass its check
+    return transitions.observed(
+        replica,
+        now,
+        replica.state,
+        replica.reason,
+        cause,
+        exit_code=replica.exit_code,
+        healthy_ms=replica.healthy_ms,
+        sight=event.sight,
+    )
+
+
 def _judged(replica: Replica, now: Now, reason: str, cause: Cause, healthy_ms: int | None) -> Step:
     """Record since when a running replica is healthy, or why it is not; a step has no health."""
     if replica.phase is not Phase.RUNNING or replica.step:
@@ -442,7 +466,6 @@ def _after_lost_run(replica: Replica, now: Now) -> Step:
 
 
 def _adopt_failed(replica: Replica, _event: ev.AdoptFailed, now: Now) -> Step:
-    # Nothing is reported: the container may still run, and the last report may be newer than the journal.
     delay = backoff_s(replica.failures, now.jitter)
     after = replace(replica, failures=replica.failures + 1)
     return after, (ev.SetTimer(ev.Timer.ADOPT, after.attempt, delay),)
@@ -525,6 +548,7 @@ _HANDLERS: dict[type[ev.Event], Callable[[Replica, Any, Now], Step]] = {
     ev.Healthy: _healthy,
     ev.Unhealthy: _unhealthy,
     ev.Remarked: _remarked,
+    ev.Sighted: _sighted,
     ev.GivenUp: _given_up,
     ev.Overdue: _overdue,
     ev.Exited: _exited,

@@ -8,10 +8,11 @@ from typing import NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from swarmlet.model.causes import NO_CAUSE, Cause
+from swarmlet.model.causes import NO_CAUSE, Cause, cause_of
 from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Assignment, Observation
+from swarmlet.workloads.lifecycle.sight import Sight, explain_sight
 
 #: Observation numbers reserved by one journal write. A crash skips at most this many.
 RESERVE = 64
@@ -103,6 +104,7 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
         step: The number of the step that starts or runs in place of the program, from 1; else 0.
         outlasts: The replica is stopping, and gets its signal after those that depend on it have ended.
         cause: The cause of ``reason``; ``obstacle_cause`` and ``failing_cause`` are those of the other two.
+        sight: What the node sees of the run; without the engine, the cluster gets that as the reason.
     """
 
     assignment: Assignment
@@ -132,6 +134,7 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
     cause: Cause | UnsetType = UNSET
     obstacle_cause: Cause = NO_CAUSE
     failing_cause: Cause = NO_CAUSE
+    sight: Sight = Sight.WATCHED
 
     @property
     def key(self) -> Key:
@@ -145,16 +148,20 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def observation(self) -> Observation:
         """Return the observation of the replica for the cluster."""
+        reason, cause = self.reason, self.cause
+        if self.sight:
+            is_running = self.state is AssignmentState.RUNNING
+            reason, cause = explain_sight(self.sight, cause_of(self), is_running=is_running)
         return Observation(
             assignment_id=self.assignment.assignment_id,
             epoch=self.assignment.epoch,
             sequence=self.sequence,
             state=self.state,
             since_ms=self.since_ms,
-            reason=self.reason,
+            reason=reason,
             exit_code=self.exit_code,
             restarts=self.restarts,
             healthy_ms=self.healthy_ms,
             runs=self.rota.runs,
-            cause=self.cause,
+            cause=cause,
         )

@@ -16,6 +16,7 @@ from swarmlet.workloads.exit_reasons import Exit, shell_code
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle.replica import RESERVE, Ending, Now, Phase, Replica
 from swarmlet.workloads.lifecycle.restarts import STEADY_S, backoff_s
+from swarmlet.workloads.lifecycle.sight import Sight
 
 #: Grace on a lapsed lease, in seconds: the replica must be gone before another node may start it (N4).
 LAPSE_GRACE_S = 2.0
@@ -37,10 +38,11 @@ def observed(  # noqa: PLR0913 - the fields of an observation
     *,
     exit_code: int | None = None,
     healthy_ms: int | None = None,
+    sight: Sight = Sight.WATCHED,
 ) -> Step:
     """Record an observation when it differs from the last one; reserve numbers when they run out."""
-    reported = (replica.state, replica.reason, replica.exit_code, replica.healthy_ms)
-    if reported == (state, reason, exit_code, healthy_ms) and replica.sequence > 0:
+    reported = (replica.state, replica.reason, replica.exit_code, replica.healthy_ms, replica.sight)
+    if reported == (state, reason, exit_code, healthy_ms, sight) and replica.sequence > 0:
         return replica, ()
     sequence = replica.sequence + 1
     since = replica.since_ms if replica.state is state and replica.sequence > 0 else now.ms
@@ -53,6 +55,7 @@ def observed(  # noqa: PLR0913 - the fields of an observation
         cause=cause if reason else UNSET,
         exit_code=exit_code,
         healthy_ms=healthy_ms,
+        sight=sight,
     )
     actions: tuple[ev.Action, ...] = (ev.Observe(after.observation()),)
     if sequence > replica.reserved:

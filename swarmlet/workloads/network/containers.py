@@ -179,7 +179,7 @@ class ContainerAddresses:
                     )
         for route in (route for route in routes if self._parts.external.is_unknown(route.external)):
             yield f"{route.names[0]} cannot be resolved: this node finds no IPv4 address for {route.external}"
-        if why := self._why_nameless(member, view):
+        if not run.sight and (why := self._why_nameless(member, view)):
             yield f"the container cannot resolve the names of services on other nodes or in other apps: {why}"
         if view.trouble and member.serves:
             yield f"only the container's declared ports are reachable by its name: {view.trouble}"
@@ -190,7 +190,7 @@ class ContainerAddresses:
             not (is_own(route, member.workload_id) or (spec.together and route.of_engine))
             for route in self._parts.table.routes_of(member)
         )
-        if not (needs_some and self._why_nameless(member, self.view(run))):
+        if run.sight or not (needs_some and self._why_nameless(member, self.view(run))):
             return None
         has_failed = self._application(member.app).trouble or self._parts.helpers.is_known_as_bridged
         return Names.FAILED if has_failed else Names.EARLY

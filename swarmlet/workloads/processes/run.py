@@ -14,6 +14,7 @@ from swarmlet.model.spec import HealthCheck
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
 from swarmlet.workloads.exit_reasons import Exit, Hint
 from swarmlet.workloads.hints import what_lacks
+from swarmlet.workloads.lifecycle.sight import Sight
 from swarmlet.workloads.logs.output import STDERR, STDOUT, LogBuffer
 from swarmlet.workloads.logs.output_rate import Pace
 
@@ -134,6 +135,8 @@ class ProcessRun:
         self.note, self.is_warning = note, False
         self.port = port
         self.paused_until = 0.0
+        self.sight = Sight.WATCHED
+        self.on_sight: Callable[[], None] = lambda: None
         self.image_check: HealthCheck | None = None
         self._beside = beside
         self._buffer = buffer

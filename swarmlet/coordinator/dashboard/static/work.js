@@ -4,7 +4,7 @@ import { isRelayed } from "./wire.js";
 import { Icon } from "./icon.js";
 import { inOrder, shortImage, State, withLocalTimes } from "./parts.js";
 
-const ORDER = ["down", "failed", "failing", "restarting", "unhealthy", "unreachable", "pending", "ailing", "starting", "updating", "stopping", "running", "scheduled", "idle", "succeeded", "stopped"];
+const ORDER = ["down", "failed", "failing", "restarting", "unhealthy", "unreachable", "unknown", "pending", "ailing", "starting", "updating", "stopping", "running", "scheduled", "idle", "succeeded", "stopped"];
 
 /** The states of replicas that no longer run. */
 export const OVER = ["succeeded", "failed", "stopped", "lost"];
@@ -16,7 +16,7 @@ export const modeOf = ({ spec }) => spec.mode || (spec.restart === "always" ? "s
 export function stateOf(one) {
   if (one.down) return "down";
   if (one.condition) return one.condition;
-  const lacks = one.assignments.some((place) => place.state === "running" && place.node_state === "down");
+  const lacks = one.assignments.some((place) => place.state === "running" && (place.node_state === "down" || place.cause?.kind === "unseen"));
   const restarts = one.assignments.some((place) => place.state === "preparing" && place.restarts > 0);
   if (one.state === "starting" && restarts) return one.running || ["batch", "cron"].includes(modeOf(one)) ? "ailing" : "down";
   if (one.state !== "running") return one.state;

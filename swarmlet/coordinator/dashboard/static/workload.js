@@ -76,6 +76,7 @@ function summary(one) {
 function stateOf(place) {
   if (OVER.includes(place.state)) return place.state;
   if (place.node_state === "down") return "down";
+  if (place.cause?.kind === "unseen") return "unknown";
   return place.state === "running" && place.healthy === false ? "ailing" : place.state;
 }
 

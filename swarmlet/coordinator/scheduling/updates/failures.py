@@ -86,8 +86,10 @@ def is_proven(workload: WorkloadRecord, copy: Copy) -> bool:
 def hindrance(workload: WorkloadRecord, copy: Copy) -> str:
     """Return the trouble of a node that keeps a copy from starting; an empty text when there is none."""
     record = copy.record
-    if record is None or not is_live(record) or record.stop or record.state is AssignmentState.RUNNING:
+    if record is None or not is_live(record) or record.stop:
         return ""
+    if record.state is AssignmentState.RUNNING:
+        return unhealthy_reason(copy) if cause_of(record).code == Code.ENGINE_MISSING else ""
     # Where the old copy has ended, its version is the way out of a registry that does not answer.
     costs_nothing = copy.number not in workload.rollout.reserved
     code = cause_of(record).code

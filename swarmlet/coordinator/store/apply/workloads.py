@@ -292,6 +292,7 @@ def _record_observation(
     has_restarted = observation.restarts != assignment.restarts
     # An agent that finds a container again does not know since when it runs.
     runs_on = not has_restarted and assignment.state is observation.state is AssignmentState.RUNNING
+    is_checked_anew = cause_of(assignment).code == Code.ENGINE_MISSING and observation.healthy_ms is None
     exits = exits_after(assignment, observation, at_ms) if has_restarted else assignment.exits
     cause = _dated(assignment, observation.cause, at_ms) if runs_on else observation.cause
     db.execute(
@@ -304,7 +305,7 @@ def _record_observation(
             observation.state.value,
             observation.state in TERMINAL,
             observation.sequence,
-            assignment.state_since_ms if runs_on else observation.since_ms,
+            assignment.state_since_ms if runs_on and not is_checked_anew else observation.since_ms,
             observation.reason,
             observation.exit_code,
             observation.restarts,

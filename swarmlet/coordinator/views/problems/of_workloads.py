@@ -21,7 +21,8 @@ from swarmlet.coordinator.views.conditions import (
 from swarmlet.coordinator.views.problems.after_restore import find_barred_version
 from swarmlet.coordinator.views.problems.symptoms import AWAY, Stranded, Symptom
 from swarmlet.coordinator.views.schedules import last_failure, missed_run
-from swarmlet.model.causes import CRASHES, NO_CAUSE, Cause, CauseKind, cause_of
+from swarmlet.errors import Code
+from swarmlet.model.causes import CRASHES, NO_CAUSE, Cause, CauseKind, cause_of, is_unseen
 from swarmlet.model.names import few
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.problems import AffectedWorkload, ProblemKind
@@ -296,6 +297,9 @@ def _of_replicas(
         kind = ProblemKind.WORK_DOWN if is_down and present else ProblemKind.WORK_FAILED
         return _Trouble(kind, status.reason, _LOGS, status.cause)
     for record in present:
+        if is_unseen(record):
+            detail, group = f"replica {record.replica}: {record.reason}", ON_NODE + record.node_uid
+            return _Trouble(ProblemKind.WORK_AILING, detail, _WHY, cause_of(record), group=group)
         is_restarting = record.state is AssignmentState.PREPARING and record.restarts and not is_cron
         if is_restarting or record.state is AssignmentState.FAILED:
             kind, cause = ProblemKind.WORK_DOWN if is_down else ProblemKind.WORK_AILING, cause_of(record)
@@ -306,7 +310,10 @@ def _of_replicas(
                 detail, cause = why_looping(record, now_ms)
             is_own = is_looping or cause.kind in CRASHES or (cause.code and cause.code not in NODE_FAULTS)
             summary = "{} keeps restarting" if is_looping else ""
-            return _Trouble(kind, detail, _LOGS, cause, summary, "" if is_own else ON_NODE + record.node_uid)
+            command = _WHY if cause.code == Code.ENGINE_MISSING else _LOGS
+            return _Trouble(
+                kind, detail, command, cause, summary, "" if is_own else ON_NODE + record.node_uid
+            )
     return None
 
 
@@ -367,6 +374,8 @@ def _of_waiting(row: WorkloadRecord, status: WorkloadStatus, now_ms: int) -> _Tr
     is_steady = status.state is WorkloadState.RUNNING and not (ends_by_itself(row.spec) or row.rollout.active)
     if is_early or not status.reason or not (is_steady or row.rollout.obstacle):
         return None
+    if is_steady and status.cause.code == Code.ENGINE_MISSING:
+        return None  # its containers run, and their node has the problem
     if status.cause.kind == CauseKind.NO_NAMES:
         summary = "{} cannot reach other services"
         return _Trouble(ProblemKind.WORK_AILING, status.reason, _WHY, status.cause, summary, status.reason)

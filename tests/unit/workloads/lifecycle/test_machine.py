@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.model.causes import Cause, CauseKind
+from swarmlet.errors import Code
+from swarmlet.model.causes import Cause, CauseKind, cause_of, is_unseen
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState as State
 from swarmlet.model.workload import OnPartition, RestartPolicy
@@ -14,6 +15,7 @@ from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import machine, restarts, transitions
 from swarmlet.workloads.lifecycle.machine import IllegalTransitionError, recover, step
 from swarmlet.workloads.lifecycle.replica import RESERVE, Now, Phase, Replica
+from swarmlet.workloads.lifecycle.sight import Sight
 from tests.unit.workloads.samples import NOW, replica
 
 LATER = Now(boot=NOW.boot + 5, ms=NOW.ms + 5000, jitter=0.5)
@@ -317,6 +319,18 @@ def test_an_engine_that_cannot_be_asked_is_asked_again() -> None:
     assert (one.phase, kinds(actions)) == (Phase.ADOPTING, ["SetTimer"])
     _, actions = drive(one, ev.AdoptDue(-1))
     assert kinds(actions) == ["Adopt"]
+
+
+def test_the_time_without_an_engine_hides_a_failed_check_only_until_the_engine_is_back() -> None:
+    one, _ = drive(running(image="x"), ev.Unhealthy(-1, "is sick", Cause(CauseKind.CHECK_FAILED)))
+    before = one.observation()
+    one, _ = drive(one, ev.Sighted(-1, Sight.ALIVE))
+    assert cause_of(one.observation()) == Cause(CauseKind.CHECK_FAILED, Code.ENGINE_MISSING)
+    one, actions = drive(one, ev.Sighted(-1, Sight.UNKNOWN))
+    assert (kinds(actions), is_unseen(one.observation())) == (["Observe"], True)
+    assert drive(one, ev.Sighted(-1, Sight.UNKNOWN)) == (one, [])
+    one, _ = drive(one, ev.Sighted(-1, Sight.WATCHED))
+    assert one.observation() == replace(before, sequence=before.sequence + 3)
 
 
 def test_sequences_are_reserved_on_disk_before_they_are_used() -> None:
