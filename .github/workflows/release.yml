@@ -162,10 +162,12 @@ jobs:
           pattern: "{wheel-*,sdist}"
           path: dist
           merge-multiple: true
-      - name: Publish
+      - name: Install uv
         run: |
           python3 -m venv "$RUNNER_TEMP/publish"
           "$RUNNER_TEMP/publish/bin/pip" install --quiet --require-hashes --requirement .github/requirements/publish.txt
+      - name: Publish
+        run: |
           "$RUNNER_TEMP/publish/bin/uv" publish --trusted-publishing always dist/*
 
   github:

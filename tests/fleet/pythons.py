@@ -35,15 +35,22 @@ class Python(NamedTuple):
     wheels: Path
 
 
+def fetch_prefix(version: str) -> Path:
+    """Return the folder of a Python in the cache; install it there if it is missing."""
+    prefix = CACHE / version
+    with _locked(version):
+        if not (prefix / "bin/python3").exists():
+            _run("micromamba", "create", "-qy", "-p", prefix, "-c", "conda-forge", f"python={version}")
+    return prefix
+
+
 def fetch(version: str) -> Python:
     """Return a Python from the cache; create the parts that are missing there."""
-    prefix = CACHE / version
+    prefix = fetch_prefix(version)
     key = hashlib.sha256(" ".join(PACKAGES).encode()).hexdigest()[:12]
     python = Python(*(CACHE / f"{version}{end}" for end in (".tar.gz", f"-{key}-venv", f"-{key}-wheels")))
     with _locked(version):
         if not python.archive.exists():
-            if not (prefix / "bin/python3").exists():
-                _run("micromamba", "create", "-qy", "-p", prefix, "-c", "conda-forge", f"python={version}")
             _pack(prefix, version, python.archive)
         if not (python.environment / "complete").exists():
             _run(prefix / "bin/python3", "-m", "venv", "--clear", python.environment)

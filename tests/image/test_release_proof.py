@@ -1,7 +1,7 @@
-"""Rehearses a release in a copy of the checkout: ``make proof ONLY=release``.
+"""Rehearses a release with the workflow's own steps: ``make proof ONLY=release``.
 
-It runs the steps and checks of ``release.yml`` for this machine's architecture; ``PROCESSORS`` names others
-for the programs and images. cibuildwheel and a registry need the internet, so zig builds the wheels here.
+The jobs run in order, for x86_64 and for the processors in ``PROCESSORS``. The last tests use the files that
+the release would have published.
 """
 
 from __future__ import annotations
@@ -9,124 +9,114 @@ from __future__ import annotations
 import functools
 import http.server
 import os
-import platform
 import re
-import shutil
 import subprocess
 import sys
+import tarfile
 import threading
+import zipfile
 from collections.abc import Iterator
 from pathlib import Path
-from typing import NamedTuple
 
 import pytest
-import yaml
 
 from swarmlet import __version__
 from tests.machines import roots
 from tests.machines.machine import HOST, Machine
-from tests.tiers.changes import copy_checkout
+from tests.rehearsal import workflow
+from tests.rehearsal.runner import Run
 
 pytestmark = [pytest.mark.proof("release"), pytest.mark.timeout(4 * 3600)]
 
-REPOSITORY = "registry.example/swarmlet"
-TAG = "localhost/swarmlet-rehearsal"
-
-
-class Release(NamedTuple):
-    """The marked checkout, and the port at which its ``dist/programs`` is served."""
-
-    root: Path
-    port: int
-
-    @property
-    def downloads(self) -> str:
-        return f"http://{HOST}:{self.port}"
-
-    def run(self, *words: str | Path, **env: str) -> str:
-        done = subprocess.run(
-            words, cwd=self.root, env=os.environ | env, stdout=subprocess.PIPE, text=True, check=False
-        )
-        print(done.stdout)
-        assert done.returncode == 0, words
-        return done.stdout
+PROCESSORS = sorted({"x86_64", *os.environ.get("PROCESSORS", "").split()} - {"here"})
+JOBS = [
+    job
+    for job in workflow.list_jobs()
+    if job.name not in workflow.LEFT_OUT and workflow.fits_processors(str(job.row), PROCESSORS)
+]
+#: Where the server has the files of the release, and the image that a release without Docker Hub names.
+DOWNLOADS, IMAGE = f"Owner/swarmlet/releases/download/v{__version__}", f"ghcr.io/owner/swarmlet:{__version__}"
+#: The tag that the action ``build-image`` uses. ``make programs`` gets it too, and leaves other tags alone.
+TAG = "localhost/swarmlet-built"
 
 
 @pytest.fixture(scope="module")
-def release(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Release]:
-    root = tmp_path_factory.mktemp("release")
-    copy_checkout(root)
-    files = functools.partial(http.server.SimpleHTTPRequestHandler, directory=root / "dist/programs")
+def served(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return tmp_path_factory.mktemp("served")
+
+
+@pytest.fixture(scope="module")
+def port(served: Path) -> Iterator[int]:
+    """The port of the server that stands in for GitHub."""
+    files = functools.partial(http.server.SimpleHTTPRequestHandler, directory=served)
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), files) as server:
         threading.Thread(target=server.serve_forever).start()
-        try:
-            made = Release(root, server.server_port)
-            made.run(sys.executable, "scripts/release/stamp.py", made.downloads, REPOSITORY)
-            yield made
-        finally:
-            server.shutdown()
+        yield server.server_port
+        server.shutdown()
 
 
-def test_the_wheels_pass_their_checks_and_name_their_own_version(release: Release) -> None:
-    release.run("scripts/wheel.sh", f"manylinux_2_28_{platform.machine()}", "sdist", LTO="fat")
-    (wheel,) = release.root.glob("wheels/swarmlet-*.whl")
-    release.run(sys.executable, "wheels/verify.py", "--python", sys.executable, wheel)
-    release.run(sys.executable, "wheels/client.py", wheel, "--into", "wheels")
-    assert len([*release.root.glob("wheels/swarmlet-*-py3-none-*.whl")]) == 3
-    (source,) = release.root.glob("wheels/swarmlet-*.tar.gz")
-    assert release.downloads in release.run("tar", "-xzOf", source, "--wildcards", "*/swarmlet/published.py")
-    release.run(sys.executable, "-m", "venv", "fresh")
-    release.run("fresh/bin/pip", "install", "--quiet", wheel)
+@pytest.fixture(scope="module")
+def run(tmp_path_factory: pytest.TempPathFactory, port: int) -> Iterator[Run]:
+    platforms = subprocess.check_output([workflow.ROOT / "wheels/build.sh", "--list"], text=True).split()
+    key = subprocess.check_output(["openssl", "genpkey", "-algorithm", "ed25519"], text=True)
+    context = {
+        "github.event.repository.private": "false",
+        "github.sha": "0" * 40,
+        "vars.ENTERPRISE_CLOUD": "",
+        "secrets.DOCKERHUB_TOKEN": "",
+        "secrets.SWARMLET_SIGNING_KEY": key,
+    }
+    env = {
+        "GITHUB_REF_NAME": f"v{__version__}",
+        "GITHUB_REPOSITORY": "Owner/swarmlet",
+        "GITHUB_REPOSITORY_OWNER": "Owner",
+        "GITHUB_SERVER_URL": f"http://{HOST}:{port}",
+        # These are for  make programs  and  make wheels.
+        "PROCESSORS": " ".join(PROCESSORS),
+        "PLATFORM": " ".join(one for one in platforms if workflow.fits_processors(one, PROCESSORS)),
+        "IMAGE_TAG": TAG,
+    }
+    yield Run(tmp_path_factory.mktemp("release"), context, env)
+    subprocess.run(["docker", "image", "rm", TAG], capture_output=True, check=False)
+
+
+@pytest.fixture(scope="module")
+def files(run: Run, served: Path) -> Path:
+    """The folder with the files of the release, which the server then has."""
+    assert "release/github" in run.workspaces, "this test needs the jobs before it"
+    (served / DOWNLOADS).parent.mkdir(parents=True)
+    (served / DOWNLOADS).symlink_to(run.workspaces["release/github"] / "dist")
+    return served / DOWNLOADS
+
+
+@pytest.mark.parametrize("job", JOBS, ids=lambda job: "-".join([job.name, *job.row.values()]))
+def test_the_job_passes(run: Run, job: workflow.Job) -> None:
+    run.run_job(job)
+
+
+def test_the_packages_name_their_own_release(files: Path, port: int, tmp_path: Path) -> None:
+    subprocess.run(["sha256sum", "--check", "--quiet", "SHA256SUMS"], cwd=files, check=True)
+    with tarfile.open(files / f"swarmlet-{__version__}.tar.gz") as source:
+        member = source.extractfile(f"swarmlet-{__version__}/swarmlet/published.py")
+        assert member
+        module = member.read()
+    assert f'DOWNLOADS = "http://{HOST}:{port}/{DOWNLOADS}"' in module.decode()
+    assert len([*files.glob("swarmlet-*-py3-none-*.whl")]) == 3
+    for wheel in files.glob("*.whl"):
+        with zipfile.ZipFile(wheel) as archive:
+            assert archive.read("swarmlet/published.py") == module, wheel.name
+    subprocess.run([sys.executable, "-m", "venv", tmp_path], check=True)
+    (wheel,) = files.glob("swarmlet-*-manylinux_*_x86_64.whl")
+    subprocess.run([tmp_path / "bin/pip", "install", "--quiet", wheel], check=True)
     names = "from swarmlet import published; print(published.image(), published.requirement())"
-    assert release.run("fresh/bin/python", "-I", "-c", names) == (
-        f"{REPOSITORY}:{__version__} swarmlet=={__version__}\n"
-    )
+    said = subprocess.check_output([tmp_path / "bin/python", "-I", "-c", names], text=True)
+    assert said == f"{IMAGE} swarmlet=={__version__}\n"
 
 
-#: Makes a Python of Linux one of macOS: pip chooses other packages, and our programs lack what Linux has.
-AS_MACOS = """
-import sys
-if "pip" in sys.orig_argv:
-    import urllib.request  # it would load a module of macOS
-    sys.platform = "darwin"
-else:
-    sys.path.append({folder!r})
-    import other_system
-    other_system.take_away("darwin")
-"""
-
-
-def test_the_client_passes_the_step_of_the_workflow_with_only_its_own_packages(release: Release) -> None:
-    if not (built := [*release.root.glob("wheels/swarmlet-*-py3-none-macosx*.whl")]):
-        pytest.fail("this test needs the wheels of the one before it")
-    (release.root / "out").mkdir()
-    shutil.copy(built[0], release.root / f"out/swarmlet-{__version__}-py3-none-any.whl")
-    release.run(sys.executable, "-m", "venv", "client")
-    (packages,) = release.root.glob("client/lib/*/site-packages")
-    (packages / "as_macos.py").write_text(AS_MACOS.format(folder=str(release.root / "tests/integration")))
-    (packages / "as_macos.pth").write_text("import as_macos\n")
-    workflow = yaml.safe_load((release.root / ".github/workflows/wheels.yml").read_text())
-    (script,) = (step["run"] for step in workflow["jobs"]["client-use"]["steps"] if "run" in step)
-    path = f"{release.root}/client/bin:{os.environ['PATH']}"
-    release.run("bash", "-eo", "pipefail", "-c", script, PLATFORM="any", PATH=path)
-
-
-def test_the_images_keep_their_budgets_and_one_line_installs_the_programs(release: Release, tmp_path) -> None:
-    architectures, key = os.environ.get("PROCESSORS") or "here", str(tmp_path / "key.pem")
-    try:
-        release.run(
-            "make", "programs", f"PROCESSORS={architectures}", SWARMLET_SIGNING_KEY=key, IMAGE_TAG=TAG
-        )
-    finally:
-        subprocess.run(["docker", "image", "rm", TAG], capture_output=True, check=False)
-    release.run(
-        sys.executable, "scripts/release/installer.py", "dist/programs", __version__, release.downloads
-    )
-    (archive,) = release.root.glob("dist/programs/stratoswarm-*-x86_64.tar.gz")
-    whole, line = archive.read_bytes(), f"curl -fsSL {release.downloads}/install.sh | sh"
-    with Machine(
-        roots.debian(13), tmp_path / "machine", kernel=roots.kernel(13), reaches=[release.port]
-    ) as machine:
+def test_one_line_installs_the_programs(files: Path, port: int, tmp_path: Path) -> None:
+    archive = files / f"stratoswarm-{__version__}-x86_64.tar.gz"
+    whole, line = archive.read_bytes(), f"curl -fsSL http://{HOST}:{port}/{DOWNLOADS}/install.sh | sh"
+    with Machine(roots.debian(13), tmp_path / "machine", kernel=roots.kernel(13), reaches=[port]) as machine:
         for damaged in (whole[:1000], whole[:1000][::-1]):
             archive.write_bytes(damaged)
             refused = machine.run(line, user=roots.USER, check=False)
@@ -137,10 +127,7 @@ def test_the_images_keep_their_budgets_and_one_line_installs_the_programs(releas
         assert re.search(r"(?m)^\(curl .*\| sh\r*$", said), said
         machine.power_cycle()
         machine.until("stratoswarm run --attach -- echo it works | grep 'it works'", user=roots.USER)
-        for form, name in (
-            ("docker", f"{REPOSITORY}:{__version__} "),
-            ("systemd", f"swarmlet=={__version__} "),
-        ):
+        for form, name in (("docker", f"{IMAGE} "), ("systemd", f"swarmlet=={__version__} ")):
             assert (
                 name in machine.run(f"stratoswarm cluster create-join-token -o {form}", user=roots.USER).text
             )

@@ -68,8 +68,8 @@ PROOFS = {
         (*_MACHINES, "cargo"),
     ),
     "release": Proof(
-        "what a release would publish builds and passes its checks, and its installer works",
-        ("docker", "openssl", "cargo", *_MACHINES),
+        "the release's workflow passes without the steps that publish, and its installer works",
+        ("docker", "openssl", "cargo", "micromamba", "sudo", "apt-get", *_MACHINES),
     ),
     "network": Proof(
         "three nodes behind two routers answer 200 requests a second through updates, moves and failures",

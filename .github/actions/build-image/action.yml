@@ -23,23 +23,22 @@ runs:
     - name: Build
       shell: bash
       run: |
-        docker buildx bake --file docker-bake.hcl "$TARGET" --provenance false \
-          --set "*.platform=$PLATFORM" --set '*.output=type=docker,dest=image.tar' --set '*.tags=built'
+        docker buildx bake --file docker-bake.hcl "$TARGET" --provenance false --load \
+          --set "*.platform=$PLATFORM" --set '*.tags=localhost/swarmlet-built'
       env:
         TARGET: ${{ inputs.target }}
         PLATFORM: ${{ inputs.platform }}
         REVISION: ${{ github.sha }}
     - name: Hold it to its budget
       shell: bash
-      run: python3 image/gate.py --platform "$TARGET $PLATFORM" --budget "$TARGET" image.tar
+      run: |
+        docker save --output "$RUNNER_TEMP/image.tar" localhost/swarmlet-built
+        python3 image/gate.py --platform "$TARGET $PLATFORM" --budget "$TARGET" "$RUNNER_TEMP/image.tar"
       env:
         TARGET: ${{ inputs.target }}
         PLATFORM: ${{ inputs.platform }}
     - name: Start it
       shell: bash
-      run: |
-        docker load --quiet --input image.tar
-        rm image.tar
-        docker run --rm --platform "$PLATFORM" built --version
+      run: docker run --rm --platform "$PLATFORM" localhost/swarmlet-built --version
       env:
         PLATFORM: ${{ inputs.platform }}

@@ -1,0 +1,1 @@
+"""Runs the release's workflow on this machine, without the steps that publish."""
