@@ -17,7 +17,9 @@
   has() { command -v "$1" >/dev/null 2>&1; }
 
   choose_architecture() {
-    by_pip="sudo apt-get install pipx && pipx install 'swarmlet[coordinator]==$version'"
+    # For all users, or sudo would not find the command. Debian 12's pipx has no --global.
+    pipx='sudo env PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin pipx'
+    by_pip="sudo apt-get install pipx && $pipx install 'swarmlet[coordinator]==$version'"
     [ "$(uname -s)" = Linux ] || fail "this installer is for Linux, and this is $(uname -s)" \
       "pipx install swarmlet==$version  gives you the command, for a cluster on another machine"
     case $(uname -m) in

@@ -20,6 +20,9 @@ _TOOLS: Final = {
         "uv tool install --force {own} --with {}",
     ),
 }
+#: Where pipx installs for all users, and how to call it for that folder. Debian 12's has no ``--global``.
+_PIPX_HOME: Final = "/opt/pipx"
+PIPX_FOR_ALL: Final = f"sudo env PIPX_HOME={_PIPX_HOME} PIPX_BIN_DIR=/usr/local/bin pipx"
 #: The packages of the extra ``coordinator`` without which commands fail, by their modules.
 PACKAGES: Final = {"cryptography": "cryptography", "aiohttp": "aiohttp", "yaml": "pyyaml", "segno": "segno"}
 
@@ -47,6 +50,13 @@ def extra_command(extra: str) -> str:
     return _in_source(_commands()[0].format(f"'{published.requirement(extra)}'"))
 
 
+def update_command(requirement: str) -> str:
+    """Return the command that installs a requirement here, for any shell of this machine."""
+    is_roots = sys.prefix != sys.base_prefix and os.stat(sys.prefix).st_uid == 0  # noqa: PTH116
+    pip = f"{'sudo ' if is_roots else ''}{shlex.quote(sys.executable)} -m pip"
+    return (_find_tool() or _word_pip(pip))[0].format(shlex.quote(requirement))
+
+
 def _in_source(command: str) -> str:
     return command if published.is_published() else f"in Swarmlet's source folder:  {command}"
 
@@ -61,11 +71,23 @@ def uninstall_command() -> str:
 
 
 def _commands() -> tuple[str, str, str]:
-    for mark, commands in _TOOLS.items():
+    # Outside an active virtual environment  pip  is the system's, and so it is for sudo.
+    pip = f"{shlex.quote(sys.executable)} -m pip"
+    if sys.prefix != sys.base_prefix and not os.access(sys.prefix, os.W_OK) and sys.platform != "win32":
+        pip = f"sudo {pip}"
+    elif sys.prefix in {sys.base_prefix, os.environ.get("VIRTUAL_ENV")}:
+        pip = "pip"
+    return _find_tool() or _word_pip(pip)
+
+
+def _find_tool() -> tuple[str, str, str] | None:
+    for mark, (install, uninstall, add) in _TOOLS.items():
         if os.path.exists(f"{sys.prefix}/{mark}"):  # noqa: PTH110
-            return commands
-    # Outside an active virtual environment  pip  is the system's.
-    is_usual = sys.prefix in {sys.base_prefix, os.environ.get("VIRTUAL_ENV")}
-    pip = "pip" if is_usual else f"{shlex.quote(sys.executable)} -m pip"
+            pipx = PIPX_FOR_ALL if sys.prefix.startswith(f"{_PIPX_HOME}/") else "pipx"
+            return install.replace("pipx", pipx), uninstall.replace("pipx", pipx), add.replace("pipx", pipx)
+    return None
+
+
+def _word_pip(pip: str) -> tuple[str, str, str]:
     install = pip.replace("{", "{{").replace("}", "}}") + " install {}"
     return install, f"{pip} uninstall swarmlet", install

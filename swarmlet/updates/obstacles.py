@@ -13,22 +13,24 @@ from swarmlet.system import installation
 
 
 class Wording(NamedTuple):
-    """The prefix of a program's settings, and the advice for one that is published on PyPI, or not."""
+    """The prefix of a program's settings, its package, and the advice for one that is on PyPI, or not."""
 
     prefix: str
+    package: str
     by_pip: str
     from_source: str
 
 
 AGENT: Final = Wording(
     "SWARM",
-    "the agent was installed with pip; to update it, run this on the node:  pip install swarmlet==VERSION",
+    "swarmlet",
+    "the agent was installed with pip; to update it, run this on the node:  {}",
     "the agent was installed from source; install the new version on the node, and restart the agent",
 )
 COORDINATOR: Final = Wording(
     "STRATOSWARM",
-    "the coordinator was installed with pip;"
-    " stop it, run  pip install 'swarmlet[coordinator]==VERSION'  on its machine, and start it again",
+    "swarmlet[coordinator]",
+    "the coordinator was installed with pip; stop it, run  {}  on its machine, and start it again",
     "the coordinator was installed from source;"
     " stop it, run  make install  in the new version's source folder, and start it again",
 )
@@ -37,7 +39,11 @@ COORDINATOR: Final = Wording(
 def obstacle(wording: Wording, data_dir: str | Path, keys: Collection[str], *, is_allowed: bool) -> str:
     """Return why this program takes no update, with the way out; empty when it takes them."""
     if not installation.can_update_itself():
-        return wording.by_pip if published.is_published() else wording.from_source
+        if not published.is_published():
+            return wording.from_source
+        from swarmlet.system.pip_commands import update_command  # noqa: PLC0415 - few agents come from pip
+
+        return wording.by_pip.format(update_command(f"{wording.package}==VERSION"))
     if not is_allowed:
         return f"updates are turned off with {wording.prefix}_UPDATES=false"
     if not keys:

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from swarmlet.system.pip_commands import PIPX_FOR_ALL
 from tests.readme import ROOT
 
 #: What the scripts use besides the programs that they check for.
@@ -222,4 +223,4 @@ def test_the_installer_names_all_missing_tools(release: Path, tmp_path: Path) ->
 
 def test_the_installer_sends_a_32_bit_machine_to_its_version_on_pypi(release: Path) -> None:
     code, said = install_client(release, uname=DEBIAN["uname"].replace("x86_64", "armv7l"))
-    assert (code, "pipx install 'swarmlet[coordinator]==1.0'" in said) == (1, True), said
+    assert (code, f"{PIPX_FOR_ALL} install 'swarmlet[coordinator]==1.0'" in said) == (1, True), said

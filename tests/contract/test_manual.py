@@ -25,8 +25,8 @@ WRAPPED = [
     *("README.md", "SECURITY.md", "deploy/README.md", "deploy/prometheus/README.md"),
     *("docs/index.md", "docs/reference/scripting.md", "docs/develop/glossary.md"),
 ]
-#: A word that may come before a program: ``sudo`` and its option, a variable, the fields of a crontab.
-PREFIX = re.compile(r"sudo|--preserve-env=.*|do|root|[\d*]+|\w+=.*")
+#: A word that may come before a program: ``sudo``, ``env``, a variable, the fields of a crontab.
+PREFIX = re.compile(r"sudo|env|do|root|[\d*]+|\w+=.*")
 
 
 def commands(text: str) -> Iterator[list[str]]:
@@ -77,3 +77,14 @@ def test_output_may_differ_in_sizes_and_times_but_not_in_words_or_order() -> Non
     assert not manual.matches("lost 2 MB\n", "saved 2 MB\n")
     assert not manual.matches("version 3\n", "version 2\n")
     assert not manual.matches("two\none\n", "one\ntwo\n")
+
+
+def test_sudo_gets_only_options_that_debian_13s_sudo_rs_has() -> None:
+    """It ignores ``-E`` and ``--preserve-env`` with a warning; ``sudo env NAME=VALUE`` works everywhere."""
+    files = [ROOT / page for page in PAGES]
+    for folder in ("swarmlet", "scripts", "deploy", "wheels"):
+        files += [file for end in ("py", "sh") for file in (ROOT / folder).rglob(f"*.{end}")]
+    options = {
+        word for file in files for word in re.findall(r"(?:sudo|\$as_root) (-[\w-]+)", file.read_text())
+    }
+    assert options == {"-n", "-s", "-u"}

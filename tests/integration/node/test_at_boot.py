@@ -323,11 +323,9 @@ def test_a_service_keeps_the_proxy_through_which_its_device_joined(tmp_path, clu
         stack.callback(stack.enter_context(subprocess.Popen(words)).kill)
         device = stack.enter_context(Machine(roots.debian(), tmp_path / "device", reaches=[port]))
         download(device, files, "swarmlet-x86_64")
-        join = (
-            "sudo --preserve-env=https_proxy,no_proxy /download/swarmlet-x86_64 join --at-boot --token-file -"
-        )
-        proxy = f"export https_proxy=http://ana:p%40ss@{HOST}:{port}"
-        print(device.run(f"{proxy}; {join}", user=USER, stdin=cluster.token()).text)
+        join = "/download/swarmlet-x86_64 join --at-boot --token-file -"
+        proxy = f"https_proxy=http://ana:p%40ss@{HOST}:{port}"
+        print(device.run(f"sudo env {proxy} {join}", user=USER, stdin=cluster.token()).text)
         device.power_cycle()
         device.until(CONNECTED)
         cluster.ask("run", "--wait", "--", "sh", "-c", 'test -z "$https_proxy"')

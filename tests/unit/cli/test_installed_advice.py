@@ -20,6 +20,8 @@ from swarmlet.cli.settings import node_to_show
 from swarmlet.client.deploy import programs
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import SubmitRequest
+from swarmlet.system import pip_commands
+from swarmlet.updates.obstacles import AGENT, COORDINATOR, obstacle
 
 
 @pytest.mark.parametrize(
@@ -43,6 +45,36 @@ def test_a_missing_package_is_installed_by_the_tool_that_installed_the_program(
     monkeypatch.setattr(published, "DOWNLOADS", "https://example.com/v1")
     assert guarded([], run) == 2
     assert f"next: {command} 'swarmlet[coordinator]=={__version__}'" in capfd.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("prefix", "mark", "owner", "command"),
+    [
+        ("/usr/local/lib/swarmlet", "", 0, "sudo /usr/local/lib/swarmlet/bin/python -m pip install"),
+        ("/home/ana/venv", "", 1000, "/home/ana/venv/bin/python -m pip install"),
+        ("/home/ana/.local/pipx/venvs/swarmlet", "pipx_metadata.json", 1000, "pipx install --force"),
+        ("/opt/pipx/venvs/swarmlet", "pipx_metadata.json", 0, f"{pip_commands.PIPX_FOR_ALL} install --force"),
+    ],
+)
+def test_advice_changes_the_environment_of_the_program_and_not_the_systems_python(
+    prefix, mark, owner, command, monkeypatch
+):
+    seen_by_ana = SimpleNamespace(
+        environ={},
+        W_OK=os.W_OK,
+        stat=lambda _: SimpleNamespace(st_uid=owner),
+        access=lambda *_: owner != 0,
+        path=SimpleNamespace(exists=lambda path: path == f"{prefix}/{mark}"),
+    )
+    monkeypatch.setattr(pip_commands, "os", seen_by_ana)
+    monkeypatch.setattr(sys, "prefix", prefix)
+    monkeypatch.setattr(sys, "executable", f"{prefix}/bin/python")
+    monkeypatch.setattr(published, "DOWNLOADS", "https://example.com/v1")
+    assert pip_commands.extra_command("dask") == f"{command} 'swarmlet[dask]=={__version__}'"
+    assert obstacle(AGENT, "/data", [], is_allowed=True).endswith(f":  {command} swarmlet==VERSION")
+    assert f"  {command} 'swarmlet[coordinator]==VERSION'  " in obstacle(
+        COORDINATOR, "/", [], is_allowed=True
+    )
 
 
 @pytest.fixture
