@@ -74,6 +74,8 @@ def take_away(system: str) -> None:
     if system == "windows":
         missing += ["fcntl", "termios", "tty", "pwd", "grp", "resource"]
         socket.socketpair = tcp_pair
+        shutil = sys.modules["shutil"]  # it has chosen the way of Unix to remove a tree
+        shutil._use_fd_functions, shutil._rmtree_impl = False, shutil._rmtree_unsafe
     else:
         socket.TCP_KEEPALIVE = socket.TCP_KEEPIDLE
     sys.modules.update(dict.fromkeys(missing))

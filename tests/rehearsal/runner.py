@@ -25,11 +25,10 @@ _HIDDEN = re.compile(
 _OTHER_SYSTEM = """
 import sys
 if "pip" in sys.orig_argv:
-    import urllib.request  # it would load a module of that system
-    from pip._vendor.packaging import tags
-    platforms = [*tags.platform_tags(), {platform!r}]
+    from pip._vendor.packaging import markers, tags
+    platforms, linux = [*tags.platform_tags(), {platform!r}], markers.default_environment()
     tags.platform_tags = lambda: platforms
-    sys.platform = "darwin"  # the packages are those of Windows too
+    markers.default_environment = lambda: dict(linux, sys_platform={system!r}.replace("windows", "win32"))
 else:
     sys.path.append({folder!r})
     import other_system
