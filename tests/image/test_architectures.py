@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.image import rootfs, tiny
+from tests.image import programs, rootfs, tiny
 from tests.image.boxes import METRICS, Fleet, absent, fleet
-from tests.integration.harness import eventually
+from tests.integration.harness import Programs, eventually
 
 pytestmark = [pytest.mark.docker, pytest.mark.image, pytest.mark.timeout(rootfs.PATIENCE_S)]
 
@@ -75,6 +75,25 @@ def test_a_device_joins_works_measures_comes_back_and_leaves(
     assert box.ends() == 0
     assert (cluster.node(name) or {"state": "left"})["state"] in {"left", "revoked"}
     assert not (data / "identity" / "a").exists()
+
+
+@pytest.mark.parametrize("platform", ["linux/amd64", "linux/arm64", "linux/arm/v7"])
+def test_the_one_file_program_joins_and_works(
+    request: pytest.FixtureRequest, tmp_path: Path, platform: str
+) -> None:
+    reason = absent(platform)
+    if reason:
+        pytest.skip(reason)
+    cluster: Fleet = request.getfixturevalue("cluster")
+    name = f"file-{ARCHITECTURE[platform].replace('_', '-')}"
+    program = programs.write(tmp_path / "swarmlet", tag=rootfs.tag_of(platform))
+    cluster.of_devices = Programs((), ("env", f"SWARMLET_UNPACK_DIR={tmp_path}", str(program)))
+
+    cluster.device(name, token=cluster.token())
+    assert cluster.ready(name)["profile"]["hardware"]["architecture"] == ARCHITECTURE[platform]
+    assert cluster.work(name, "sh", "-c", "echo it works") == "it works\n"
+    (python,) = tmp_path.glob("*/bin/python3")
+    assert json.loads(cluster.work(name, str(python), "-c", PROGRAM)) == [45, int(BITS[platform]), "e3b0c442"]
 
 
 @pytest.mark.parametrize("platform", ["linux/arm64", "linux/arm/v7"])
