@@ -1,6 +1,6 @@
 # One device as a member of a StratoSwarm cluster. The token is in a file that only root can read:
-#   stratoswarm cluster create-join-token -q |
-#     ssh DEVICE "sudo sh -c 'umask 077; mkdir -p /etc/swarmlet; cat >/etc/swarmlet/token'"
+#   stratoswarm cluster create-join-token -q | ssh DEVICE 'umask 077; cat >swarmlet-token'
+#   ssh -t DEVICE 'sudo install -D -m 600 swarmlet-token /etc/swarmlet/token && rm swarmlet-token'
 # The agent reads it until the device has joined. Leave the file there, because the container mounts it.
 services:
   swarmlet:

@@ -65,7 +65,7 @@ def commands(line: str) -> list[list[str]]:
     for one in found:
         while one[:1] == ["sudo"]:
             one.pop(0)
-        plain += commands(" ".join(one[2:])) if one[0] == "ssh" else [one]
+        plain += commands(" ".join(one[3 if "-t" in one[:2] else 2 :])) if one[0] == "ssh" else [one]
     return plain
 
 

@@ -79,12 +79,18 @@ def test_output_may_differ_in_sizes_and_times_but_not_in_words_or_order() -> Non
     assert not manual.matches("two\none\n", "one\ntwo\n")
 
 
-def test_sudo_gets_only_options_that_debian_13s_sudo_rs_has() -> None:
-    """It ignores ``-E`` and ``--preserve-env`` with a warning; ``sudo env NAME=VALUE`` works everywhere."""
+def find_printed(pattern: str) -> set[str]:
+    """Return the matches of a pattern in the manual, and in the programs and scripts that print steps."""
     files = [ROOT / page for page in PAGES]
     for folder in ("swarmlet", "scripts", "deploy", "wheels"):
-        files += [file for end in ("py", "sh") for file in (ROOT / folder).rglob(f"*.{end}")]
-    options = {
-        word for file in files for word in re.findall(r"(?:sudo|\$as_root) (-[\w-]+)", file.read_text())
-    }
-    assert options == {"-n", "-s", "-u"}
+        files += [file for end in ("py", "sh", "yaml") for file in (ROOT / folder).rglob(f"*.{end}")]
+    return {found for file in files for found in re.findall(pattern, file.read_text())}
+
+
+def test_sudo_gets_only_options_that_debian_13s_sudo_rs_has() -> None:
+    """It ignores ``-E`` and ``--preserve-env`` with a warning; ``sudo env NAME=VALUE`` works everywhere."""
+    assert find_printed(r"(?:sudo|\$as_root) (-[\w-]+)") == {"-n", "-s", "-u"}
+
+
+def test_sudo_over_ssh_has_a_terminal_for_the_password() -> None:
+    assert find_printed(r"\bssh (\S+).* ['\"]?sudo ") == {"-t"}
