@@ -192,6 +192,10 @@ class Run(Protocol):
         """Its end, which :meth:`wait` returns once the output is read."""
         ...
 
+    async def watch_dns(self, seen: Callable[[tuple[str, ...]], None]) -> None:
+        """If the replica keeps its first DNS servers, pass those of its node to ``seen`` until cancelled."""
+        ...
+
     async def pause(self) -> None:
         """Freeze all processes of the replica, until it is resumed or asked to end.
 

@@ -32,7 +32,7 @@ from swarmlet.link.stream_targets import (
 from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind, of_error
 from swarmlet.model.cron import run_name
 from swarmlet.model.log_lines import beginning_of
-from swarmlet.model.spec import File, HealthCheck
+from swarmlet.model.spec import File, HealthCheck, Network
 from swarmlet.model.steps import all_env, spec_of_step, steps_of
 from swarmlet.model.text import HIDDEN
 from swarmlet.model.workload import Assignment, RestartPolicy, WorkloadSpec, ends_by_itself, stays_failed
@@ -392,6 +392,9 @@ class Runner:
         )
         if activity.spec.secrets:
             watches.append(self._spawn(self._watch_secrets(replica, attempt)))
+        if not replica.step and _has_dns_of_node(activity.spec):
+            seen = partial(self._servers_read, replica.key, attempt)
+            watches.append(self._spawn(run.watch_dns(seen)))
         try:
             outcome = await self._outcome(activity, run)
         finally:
@@ -399,6 +402,9 @@ class Runner:
                 watch.cancel()
         outcome = await self._keep_outputs(replica, activity, run, outcome)
         self._exited(replica.key, activity, outcome, attempt)
+
+    def _servers_read(self, key: Key, attempt: int, servers: tuple[str, ...]) -> None:
+        self._feed(key, ev.ServersRead(attempt, servers))
 
     def _sighted(self, key: Key, activity: _Activity, run: Run, attempt: int) -> None:
         """Pass on what the node sees of a run; one whose exit code matters ends only by its engine's word."""
@@ -579,6 +585,12 @@ def _note_of(run: Run, *, is_checked: bool) -> tuple[str, Cause]:
         return run.note, cause
     reason = "; ".join(filter(None, ("health check of its image has not passed yet", run.note)))
     return reason, replace(cause, kind=CauseKind.CHECK_PENDING)
+
+
+def _has_dns_of_node(spec: WorkloadSpec) -> bool:
+    """Return whether a workload is a lasting container that gets its DNS servers from its node."""
+    has_own = spec.network is Network.NONE or (spec.container and spec.container.dns)
+    return spec.kind.needs_engine and not (has_own or ends_by_itself(spec))
 
 
 def _way_to_device(spec: WorkloadSpec) -> str:

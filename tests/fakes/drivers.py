@@ -30,6 +30,9 @@ class FakeRun:
     async def wait(self) -> Exit:
         return await asyncio.shield(self.ended)
 
+    async def watch_dns(self, seen: object) -> None:
+        """It has no DNS servers."""
+
     async def pause(self) -> None:
         self.paused_until = float("inf")
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.exec_frames import Size
 from swarmlet.model.spec import HealthCheck
-from swarmlet.workloads.containers import exit_states
+from swarmlet.workloads.containers import exit_states, resolvers
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.engine_errors import GoneError
 from swarmlet.workloads.containers.pause_gate import PauseGate
@@ -186,6 +186,11 @@ class ContainerRun:
         except SwarmletError:
             return "", b""
         return found
+
+    async def watch_dns(self, seen: Callable[[tuple[str, ...]], None]) -> None:
+        """Pass the DNS servers that the container would get now to ``seen``, until cancelled."""
+        if not self.network_of:  # else it has those of the other container, and restarts with it
+            await resolvers.watch(self._engine, self.container_id, seen)
 
     async def pause(self) -> None:
         """Freeze the container; commands in it wait for :meth:`resume`, which must follow a failure too."""

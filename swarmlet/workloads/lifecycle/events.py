@@ -176,6 +176,12 @@ class Sighted(Attempted, frozen=True):
     sight: Sight
 
 
+class ServersRead(Attempted, frozen=True):
+    """These are the DNS servers that the replica would get if it started now."""
+
+    servers: tuple[str, ...]
+
+
 class GivenUp(Attempted, frozen=True):
     """The replica fails its health check, or has lost something that it needs: this node ends the run."""
 

@@ -97,6 +97,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
         ev.Unhealthy: _phases(Phase.RUNNING),
         ev.Remarked: _phases(Phase.RUNNING),
         ev.Sighted: _phases(Phase.RUNNING),
+        ev.ServersRead: _phases(Phase.RUNNING),
         ev.GivenUp: _phases(Phase.STOPPING),
         ev.Overdue: _phases(Phase.STOPPING),
         ev.StopAsked: _phases(Phase.STOPPING),
@@ -123,6 +124,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
         ev.Unhealthy: _phases(Phase.STOPPING),
         ev.Remarked: _phases(Phase.STOPPING),
         ev.Sighted: _phases(Phase.STOPPING),
+        ev.ServersRead: _phases(Phase.STOPPING),
         ev.GivenUp: _phases(Phase.STOPPING),
         ev.Overdue: _phases(Phase.STOPPING),
         ev.StopAsked: _phases(Phase.STOPPING),
@@ -136,6 +138,7 @@ TABLE: dict[Phase, dict[type[ev.Event], frozenset[Phase]]] = {
         ev.Unhealthy: _phases(Phase.KILLING),
         ev.Remarked: _phases(Phase.KILLING),
         ev.Sighted: _phases(Phase.KILLING),
+        ev.ServersRead: _phases(Phase.KILLING),
         ev.GivenUp: _phases(Phase.KILLING),
         ev.Overdue: _phases(Phase.KILLING),
         ev.StopAsked: _phases(Phase.KILLING),
@@ -327,6 +330,17 @@ def _sighted(replica: Replica, event: ev.Sighted, now: Now) -> Step:
         healthy_ms=replica.healthy_ms,
         sight=event.sight,
     )
+
+
+def _servers_read(replica: Replica, event: ev.ServersRead, _now: Now) -> Step:
+    """Remember the first DNS servers of a run, and report while the node has only others."""
+    if replica.servers is None:
+        return replace(replica, servers=event.servers), (ev.Journal(),)
+    text = ""
+    if event.servers and set(event.servers).isdisjoint(replica.servers):
+        old, new = " and ".join(replica.servers) or "none", " and ".join(event.servers)
+        text = f"the node's DNS server has changed from {old} to {new} since the container started"
+    return (replica, ()) if text == replica.old_dns else transitions.report(replace(replica, old_dns=text))
 
 
 def _judged(replica: Replica, now: Now, reason: str, cause: Cause, healthy_ms: int | None) -> Step:
@@ -549,6 +563,7 @@ _HANDLERS: dict[type[ev.Event], Callable[[Replica, Any, Now], Step]] = {
     ev.Unhealthy: _unhealthy,
     ev.Remarked: _remarked,
     ev.Sighted: _sighted,
+    ev.ServersRead: _servers_read,
     ev.GivenUp: _given_up,
     ev.Overdue: _overdue,
     ev.Exited: _exited,

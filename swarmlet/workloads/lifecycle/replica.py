@@ -8,7 +8,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from swarmlet.model.causes import NO_CAUSE, Cause, cause_of
+from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind, cause_of
 from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Assignment, Observation
@@ -105,6 +105,8 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
         outlasts: The replica is stopping, and gets its signal after those that depend on it have ended.
         cause: The cause of ``reason``; ``obstacle_cause`` and ``failing_cause`` are those of the other two.
         sight: What the node sees of the run; without the engine, the cluster gets that as the reason.
+        servers: The DNS servers of the node at the start of the run, once they are read.
+        old_dns: A sentence while the node uses none of them; the cluster gets it as a reason.
     """
 
     assignment: Assignment
@@ -135,6 +137,8 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
     obstacle_cause: Cause = NO_CAUSE
     failing_cause: Cause = NO_CAUSE
     sight: Sight = Sight.WATCHED
+    servers: tuple[str, ...] | None = None
+    old_dns: str = ""
 
     @property
     def key(self) -> Key:
@@ -152,6 +156,9 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
         if self.sight:
             is_running = self.state is AssignmentState.RUNNING
             reason, cause = explain_sight(self.sight, cause_of(self), is_running=is_running)
+        elif self.old_dns and self.state is AssignmentState.RUNNING and not cause_of(self).kind:
+            reason = "; ".join(filter(None, (self.old_dns, reason)))
+            cause = msgspec.structs.replace(cause_of(self), kind=CauseKind.OLD_DNS)
         return Observation(
             assignment_id=self.assignment.assignment_id,
             epoch=self.assignment.epoch,

@@ -40,15 +40,13 @@ def observed(  # noqa: PLR0913 - the fields of an observation
     healthy_ms: int | None = None,
     sight: Sight = Sight.WATCHED,
 ) -> Step:
-    """Record an observation when it differs from the last one; reserve numbers when they run out."""
+    """Record an observation when it differs from the last one."""
     reported = (replica.state, replica.reason, replica.exit_code, replica.healthy_ms, replica.sight)
     if reported == (state, reason, exit_code, healthy_ms, sight) and replica.sequence > 0:
         return replica, ()
-    sequence = replica.sequence + 1
     since = replica.since_ms if replica.state is state and replica.sequence > 0 else now.ms
     after = replace(
         replica,
-        sequence=sequence,
         state=state,
         since_ms=since,
         reason=reason,
@@ -57,6 +55,13 @@ def observed(  # noqa: PLR0913 - the fields of an observation
         healthy_ms=healthy_ms,
         sight=sight,
     )
+    return report(after)
+
+
+def report(replica: Replica) -> Step:
+    """Record the replica as it is as a new observation; reserve numbers when they run out."""
+    sequence = replica.sequence + 1
+    after = replace(replica, sequence=sequence)
     actions: tuple[ev.Action, ...] = (ev.Observe(after.observation()),)
     if sequence > replica.reserved:
         after = replace(after, reserved=sequence + RESERVE)
@@ -160,7 +165,7 @@ def signal(replica: Replica) -> Step:
 
 def prepare(replica: Replica, now: Now) -> Step:
     """Begin a new attempt."""
-    ready = replace(replica, phase=Phase.PREPARING, attempt=replica.attempt + 1)
+    ready = replace(replica, phase=Phase.PREPARING, attempt=replica.attempt + 1, servers=None, old_dns="")
     # A registry that does not answer is given up after minutes only: the reason stays visible meanwhile.
     cause = replace(replica.obstacle_cause, retry_s=0) if replica.obstacle else NO_CAUSE
     reason = replica.obstacle and replica.obstacle + cause.retry_text

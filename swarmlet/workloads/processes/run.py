@@ -187,6 +187,9 @@ class ProcessRun:
         own = f"/proc/{self.process.pid}/root{_TERMINALS}" if _TERMINALS in self.process.places else None
         return await exec_session.begin(start, terminal, own)
 
+    async def watch_dns(self, seen: Callable[[tuple[str, ...]], None]) -> None:
+        """Do nothing: a process reads the node's own list of DNS servers."""
+
     async def pause(self) -> None:
         """Stop the whole session of the process."""
         self.paused_until = math.inf

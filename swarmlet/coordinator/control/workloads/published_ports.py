@@ -33,7 +33,7 @@ def status_of(services: Services, row: WorkloadRecord) -> WorkloadStatus:
     cluster = services.cluster
     status = with_condition(cluster, row, current_status(cluster, row), services.clock.wall_ms())
     if status.state is WorkloadState.RUNNING and not (
-        status.condition or status.cause.kind or status.cause.code
+        status.condition or status.cause.kind not in {"", CauseKind.OLD_DNS} or status.cause.code
     ):
         why = why_names_fail(cluster, services.network, row, Names.FAILED)
         reason = "; ".join(filter(None, (why, status.reason)))

@@ -133,6 +133,7 @@ def of_workload(
     is_told = (away and status.cause.kind not in _OF_PRESENT) or status.condition == Condition.FAILING
     trouble = trouble or (None if is_told else _of_waiting(row, status, now_ms))
     trouble = trouble or _of_daemon(cluster, row, present, now_ms) or _of_retries(row, present, now_ms)
+    trouble = trouble or _of_old_dns(cluster, present)
     if trouble is None:
         return
     key = f"work:{row.workload_id}:{row.version}:{status.state is WorkloadState.FAILED:d}"
@@ -360,6 +361,16 @@ def _of_retries(row: WorkloadRecord, present: Sequence[AssignmentRecord], now_ms
     return None
 
 
+def _of_old_dns(cluster: ClusterState, present: Sequence[AssignmentRecord]) -> _Trouble | None:
+    """Return the trouble of a workload whose containers get their nodes' DNS servers only by a restart."""
+    old = [one for one in present if is_live(one) and cause_of(one).kind == CauseKind.OLD_DNS]
+    if not old:
+        return None
+    nodes = few(sorted({cluster.called(one.node_uid) for one in old}), 5)
+    summary = f"{{}} uses an old DNS server on {nodes}"
+    return _Trouble(ProblemKind.WORK_AILING, old[0].reason, "stratoswarm restart", cause_of(old[0]), summary)
+
+
 def _of_waiting(row: WorkloadRecord, status: WorkloadStatus, now_ms: int) -> _Trouble | None:
     """Return the trouble of a workload that waits, or of which its node or its update says something."""
     is_old = now_ms - status.since_ms > START_MS
@@ -374,8 +385,8 @@ def _of_waiting(row: WorkloadRecord, status: WorkloadStatus, now_ms: int) -> _Tr
     is_steady = status.state is WorkloadState.RUNNING and not (ends_by_itself(row.spec) or row.rollout.active)
     if is_early or not status.reason or not (is_steady or row.rollout.obstacle):
         return None
-    if is_steady and status.cause.code == Code.ENGINE_MISSING:
-        return None  # its containers run, and their node has the problem
+    if is_steady and (status.cause.code == Code.ENGINE_MISSING or status.cause.kind == CauseKind.OLD_DNS):
+        return None  # its containers run, and these causes have their own problems
     if status.cause.kind == CauseKind.NO_NAMES:
         summary = "{} cannot reach other services"
         return _Trouble(ProblemKind.WORK_AILING, status.reason, _WHY, status.cause, summary, status.reason)
