@@ -6,9 +6,8 @@ their files and imports ``psutil``, which counts the rest. This module writes no
 
 from __future__ import annotations
 
-import contextlib
 import os
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, TypeVar
 
 from swarmlet.hardware import parse_memory, parse_sensors, thermal
@@ -17,6 +16,7 @@ from swarmlet.hardware.power import read_supplies
 from swarmlet.hardware.reader import Reader
 from swarmlet.hardware.system_bus import describe_link, is_metered
 from swarmlet.model.health import Sample, Space
+from swarmlet.system.disk_space import count_free_bytes, measure_disks
 
 T = TypeVar("T")
 
@@ -61,7 +61,7 @@ class Sensors:
         self._metered_looks = 0
         self._why_metered = "SWARM_METERED is set to yes" if metered else ""
 
-    def read(self, engine_folders: Iterable[str] = ()) -> Sample:
+    def read(self, engine_folders: Sequence[str] = ()) -> Sample:
         """Return a sample; a sensor that fails gives an unknown value, never an exception."""
         import psutil  # noqa: PLC0415 - the first seconds of a start do not need this megabyte
 
@@ -113,26 +113,16 @@ class Sensors:
             return Sample()
         is_stopped = has_given_up(self._reader.text("/proc/self/mountinfo") or "", device)
         return Sample(
-            disk_free=_count_free_bytes(status),
+            disk_free=count_free_bytes(status),
             disk_total=status.f_blocks * status.f_frsize,
             disk_read_only=is_stopped or bool(status.f_flag & os.ST_RDONLY),
             disk_noexec=bool(status.f_flag & os.ST_NOEXEC),
         )
 
-    def read_other_disks(self, folders: Iterable[str]) -> tuple[Space, ...]:
+    def read_other_disks(self, folders: Sequence[str]) -> tuple[Space, ...]:
         """Return each disk once that holds one of ``folders``, except that of the data directory."""
-        disks: dict[int, Space] = {}
-        for path in (self._data_dir, *folders):
-            with contextlib.suppress(OSError):
-                status = os.statvfs(path)
-                space = Space(path, _count_free_bytes(status), status.f_blocks * status.f_frsize)
-                disks.setdefault(os.stat(path).st_dev, space)  # noqa: PTH116 - as above
-        return tuple(space for space in disks.values() if space.path != self._data_dir)
-
-
-def _count_free_bytes(status: os.statvfs_result) -> int:
-    has_no_inodes = status.f_files and not status.f_favail  # btrfs counts none
-    return 0 if has_no_inodes else status.f_bavail * status.f_frsize
+        disks = measure_disks((self._data_dir, *folders)) if folders else ()
+        return tuple(space for space in disks if space.path != self._data_dir)
 
 
 def has_given_up(mountinfo: str, device: int) -> bool:

@@ -94,14 +94,13 @@ def _disk(sample: Sample, before: Collection[Ailment]) -> _Finding | None:
 
 def _engine_disks(disks: Sequence[Space], before: Collection[Ailment]) -> _Finding | None:
     was_full = Ailment.ENGINE_FULL in before
-    for ailment, state, found in (
-        (Ailment.ENGINE_FULL, "full", [d for d in disks if _is_full(d.free, d.total, was_full=was_full)]),
-        (Ailment.ENGINE_NEARLY_FULL, "nearly full", [d for d in disks if _is_nearly_full(d.free, d.total)]),
-    ):
-        for disk in found:
-            why = f"the disk of {disk.path} is {state}: {disk.free // 1_000_000} MB are free"
-            return _Finding(ailment, why, "free some space:  docker system df  shows what fills it")
-    return None
+    full = [disk for disk in disks if _is_full(disk.free, disk.total, was_full=was_full)]
+    short = full or [disk for disk in disks if _is_nearly_full(disk.free, disk.total)]
+    if not short:
+        return None
+    ailment, state = (Ailment.ENGINE_FULL, "full") if full else (Ailment.ENGINE_NEARLY_FULL, "nearly full")
+    why = f"the disk of {short[0].path} is {state}: {short[0].free // 1_000_000} MB are free"
+    return _Finding(ailment, why, "free some space:  docker system df  shows what fills it")
 
 
 def _is_full(free: int, total: int, *, was_full: bool) -> bool:

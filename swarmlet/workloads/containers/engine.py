@@ -20,6 +20,7 @@ from weakref import WeakValueDictionary
 
 import msgspec
 
+from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.engines import usual_sockets
 from swarmlet.model.oci import short_name, untagged
@@ -97,7 +98,7 @@ class Engine:
         self.cover_start: Callable[[str], AbstractAsyncContextManager[object]] = contextlib.nullcontext
         #: The bytes that have arrived of each image that is being pulled, and those that are known.
         self.progress: dict[str, tuple[int, int]] = {}
-        self.wasted = WastedDownloads()
+        self.wasted = WastedDownloads(SystemClock())
 
     @property
     def has_answered(self) -> bool:
@@ -212,7 +213,7 @@ class Engine:
             login = await self._in_thread(partial(login_for, name))
         headers = {} if login is None else {"X-Registry-Auth": login}
         target = f"/images/create?{urlencode(_pull_query(name))}"
-        with self.wasted.guard(name, facts.folders):
+        async with self.wasted.guard(name, facts.folders):
             await watch_pull(partial(self.stream, target, "POST", headers=headers), name, self.progress)
         image = await self.image(name)
         if image is None:

@@ -59,7 +59,7 @@ class Deliveries:
                 return
             manifests = await self._manifests(pushed.digest, pushed.size)
             if not await self._has(own_image(manifests, processor), name):
-                with self._engine.wasted.guard(name, facts.folders):
+                async with self._engine.wasted.guard(name, facts.folders):
                     await self._pull(manifests, pushed, name, called)
             await self._remove_earlier(name)
             # The engine has these files now, and a small board has no room for two copies.

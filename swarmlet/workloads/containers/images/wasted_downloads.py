@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
-import os
 import re
-import time
-from collections.abc import Iterator, Sequence
+from collections.abc import AsyncIterator, Sequence
 from typing import Final, NamedTuple
 
+from swarmlet.clock import Clock
 from swarmlet.errors import SwarmletError, error
+from swarmlet.system.disk_space import measure_disks
 from swarmlet.workloads.driver_protocol import NotYetError
 
 #: Bytes by which the free space of a disk must grow. Logs and temporary files change it by less.
@@ -52,34 +53,27 @@ class Waste(NamedTuple):
         return NotYetError(error(self.why.code, **{**self.why.fields, "detail": detail}))
 
 
-def measure_free_bytes(folders: Sequence[str]) -> tuple[int, ...]:
-    """Return the free bytes at the engine's folders, and at ``/``, which is on its disk in a container."""
-    found = []
-    for path in (*folders, "/"):
-        with contextlib.suppress(OSError):
-            status = os.statvfs(path)
-            found.append(status.f_bavail * status.f_frsize)
-    return tuple(found)
-
-
 class WastedDownloads:
     """The downloads of one engine that were of no use, by the name of the image."""
 
-    def __init__(self) -> None:
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
         self._wastes: dict[str, Waste] = {}
 
     def forget(self, name: str) -> None:
         """Allow the next download of an image, because a user asks for it."""
         self._wastes.pop(name, None)
 
-    @contextlib.contextmanager
-    def guard(self, name: str, folders: Sequence[str]) -> Iterator[None]:
+    @contextlib.asynccontextmanager
+    async def guard(self, name: str, folders: Sequence[str]) -> AsyncIterator[None]:
         """Enclose the download of an image into the engine's ``folders``.
 
         Raises:
             NotYetError: The download is of no use, or an earlier one was and nothing has changed since.
         """
-        now_s, free_bytes = time.monotonic(), measure_free_bytes(folders)
+        # An agent in a container does not see the folders, but its own root is on their disk.
+        disks = await asyncio.to_thread(measure_disks, (*folders, "/"))
+        now_s, free_bytes = self._clock.boot(), tuple(disk.free for disk in disks)
         if (waste := self._wastes.get(name)) and not waste.may_pass(now_s, free_bytes):
             raise waste.explain()
         self.forget(name)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, error
 from swarmlet.workloads.containers.images.wasted_downloads import MORE_BYTES, PAUSE_S, Waste, WastedDownloads
 from swarmlet.workloads.driver_protocol import NotYetError
@@ -24,15 +25,15 @@ def test_only_time_helps_an_image_that_arrives_damaged():
 
 
 @pytest.mark.parametrize(("detail", "downloads"), [("connection reset", 3), ("failed to register layer", 1)])
-def test_a_download_that_the_line_broke_is_repeated(detail, downloads):
-    wasted, begun = WastedDownloads(), []
+async def test_a_download_that_the_line_broke_is_repeated(detail, downloads):
+    wasted, begun = WastedDownloads(SystemClock()), []
 
-    def download():
-        with wasted.guard("web", ()):
+    async def download():
+        async with wasted.guard("web", ()):
             begun.append(True)
             raise NotYetError(refuse(detail))
 
     for _ in range(3):
         with pytest.raises(NotYetError, match=detail):
-            download()
+            await download()
     assert len(begun) == downloads
