@@ -723,6 +723,12 @@ class Code:
         "the image {image} is for {made_for} processors and the processor of the node {node} is {processor}",
         "this replica was not started", "build the image for {processor} too, or  --constraint arch=={made_for}",
     )
+    VOLUME_MOVED: Final = _entry(
+        "SWL-662", WorkError, Exit.FAILED,
+        "the new image {image} {change}, and would not find the data that {source} holds at {old}:"
+        " mount {source} at {new} to keep that data, or a new volume to start empty",
+        "the running version keeps its data", "change the mount in the file, and deploy the new image again",
+    )
     UPDATE_FAILED: Final = _entry(
         "SWL-515", WorkError, Exit.FAILED,
         "version {version} of {workload} failed: {reason}",

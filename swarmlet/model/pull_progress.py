@@ -19,11 +19,13 @@ class Fetched(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, tag="fe
         identity: A text that changes with the image for the node's processor, and with nothing else.
         digests: The SHA-256 of each manifest by which its registry gives it, hex.
         platform: Its system and processor, as ``linux/arm64``.
+        volumes: The paths that it declares with ``VOLUME``.
     """
 
     identity: str
     digests: tuple[str, ...] = ()
     platform: str = ""
+    volumes: tuple[str, ...] = ()
 
 
 class NotFetched(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, tag="not-fetched"):

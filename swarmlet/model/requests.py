@@ -132,10 +132,14 @@ class AvailabilityRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ImageRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """``POST /v1/images``: a name for an image whose manifest is the content ``digest``."""
+    """``POST /v1/images``: a name for an image whose manifest is the content ``digest``.
+
+    With ``merge`` the name keeps its images for other platforms.
+    """
 
     name: Annotated[str, limits(min_length=1, max_length=512)]
     digest: Annotated[str, limits(pattern=r"\A[0-9a-f]{64}\Z", takes="a SHA-256 in hex")]
+    merge: bool = False
 
 
 class SecretRequest(msgspec.Struct, frozen=True, kw_only=True):

@@ -138,5 +138,5 @@ async def inside(directory: Path, *, planning: bool = True) -> AsyncIterator[Ins
             loop.cancel()
 
 
-async def _has_image(_node_uid: str, _spec: object) -> FetchedImage:
+async def _has_image(_node_uid: str, _spec: object, **_how: object) -> FetchedImage:
     return FetchedImage()

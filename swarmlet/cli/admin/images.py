@@ -28,6 +28,9 @@ def add_push(parser: Parser) -> None:
         help="the container engine's socket (default: the one that docker uses, or else the first Docker or"
         " Podman socket found)",
     )
+    parser.add_argument(
+        "--replace", action="store_true", help="drop the images that this name has for other architectures"
+    )
     parser.set_defaults(run=push)
 
 
@@ -52,7 +55,7 @@ def push(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         detail = f"{args.image!r} is not a valid name for an image in the cluster"
         raise usage_error(detail, "give the image a name first:  docker tag IMAGE web")
     api.images.list()  # fails at once if the coordinator does not answer
-    view = upload(api, render, started_socket(args.engine), [args.image], name)
+    view = upload(api, render, started_socket(args.engine), [args.image], name, merge=not args.replace)
     render.out(f"pushed {view.name} to the cluster, for {', '.join(view.platforms)}")
     behind = sorted(
         item.name

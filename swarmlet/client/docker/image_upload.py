@@ -25,8 +25,12 @@ from swarmlet.system.engine_connection import RefusalError
 _PATIENCE_S = 600.0
 
 
-def upload(api: Api, reporter: Reporter, socket_path: str, images: Sequence[str], name: str) -> ImageView:
+def upload(  # noqa: PLR0913 - what goes where, and how
+    api: Api, reporter: Reporter, socket_path: str, images: Sequence[str], name: str, *, merge: bool = False
+) -> ImageView:
     """Upload images of an engine as one image of the cluster, each for other platforms.
+
+    With ``merge`` the name keeps the images that it has for further platforms.
 
     Raises:
         SwarmletError: The engine does not answer, or has no such image; the coordinator's refusal.
@@ -50,8 +54,11 @@ def upload(api: Api, reporter: Reporter, socket_path: str, images: Sequence[str]
             archive.read(body)
             manifests += archive.manifests()
     digest = join(manifests, bring).digest
-    view = api.images.push(ImageRequest(name=name, digest=digest))
+    view = api.images.push(ImageRequest(name=name, digest=digest, merge=merge))
     reporter.say(f"{amount(sent)} of {amount(view.size)} sent")
+    own = {str(manifest.platform) for manifest in manifests}
+    if kept := [platform for platform in view.platforms if platform not in own]:
+        reporter.say(f"kept the earlier image for {', '.join(kept)}; to drop it, push with  --replace")
     return view
 
 

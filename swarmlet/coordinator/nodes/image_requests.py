@@ -36,6 +36,7 @@ class FetchedImage(NamedTuple):
         failure: Why the node has no image that it can run: ``SWL-502`` its registry does not give it,
             ``SWL-514`` it is for another processor, ``SWL-518`` the node is away or its agent is too old.
         may_pass: Whether the failure lies with the network, the registry or the node, and not with the image.
+        volumes: The paths that it declares with ``VOLUME``.
     """
 
     identity: str = ""
@@ -43,6 +44,7 @@ class FetchedImage(NamedTuple):
     platform: str = ""
     failure: SwarmletError | None = None
     may_pass: bool = False
+    volumes: tuple[str, ...] = ()
 
 
 async def fetch_image(  # noqa: PLR0913 - what is asked of whom, and how
@@ -111,7 +113,8 @@ async def _request(
         return FetchedImage(failure=away, may_pass=True)
     if isinstance(last, NotFetched):
         return FetchedImage(failure=retold(last.code, last.fields), may_pass=last.may_pass)
-    return FetchedImage(last.identity, tuple(filter(is_digest, last.digests)), last.platform)
+    digests = tuple(filter(is_digest, last.digests))
+    return FetchedImage(last.identity, digests, last.platform, volumes=last.volumes)
 
 
 async def _last_report(node_stream: NodeStream, progress: Callable[[Fetching], None]) -> Fetched | NotFetched:

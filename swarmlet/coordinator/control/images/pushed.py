@@ -6,17 +6,31 @@ import asyncio
 import os
 from collections.abc import Iterable
 from typing import Final
+from weakref import WeakValueDictionary
 
+import msgspec
 from msgspec.structs import replace
 
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged_image
 from swarmlet.coordinator.control.context import Context, Reader
+from swarmlet.coordinator.control.images.platforms import combine_images
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import PushImage, RemoveImage
-from swarmlet.errors import Code, error, invalid_request
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.causes import cause_of
-from swarmlet.model.oci import MOST_BYTES, is_image_name, other_tags, read_manifest, read_platform, short_name
+from swarmlet.model.digest import sha256_hex
+from swarmlet.model.oci import (
+    INDEX,
+    MOST_BYTES,
+    Manifest,
+    Part,
+    is_image_name,
+    other_tags,
+    read_manifest,
+    read_platform,
+    short_name,
+)
 from swarmlet.model.records import ImageRecord
 from swarmlet.model.requests import ImageRequest
 from swarmlet.model.spec import Pushed
@@ -24,9 +38,10 @@ from swarmlet.model.uploads import ImageList, ImageView
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import WorkloadSpec
 
-#: The words of a node about an image that no registry gives it (``SWL-502``).
 #: Most tags in a reason.
 _TAGS_SHOWN: Final = 3
+#: A lock for each name that is being pushed: builds for two processors may end at the same moment.
+_PUSHING: Final = WeakValueDictionary[str, asyncio.Lock]()
 
 
 async def listing(context: Context) -> ImageList:
@@ -42,8 +57,16 @@ async def push(context: Context, request: ImageRequest) -> ImageView:
         detail = f"invalid image name {request.name!r}"
         raise invalid_request(detail, "rename the image with  docker tag IMAGE web  and push it as web")
     refuse_privileged_image(context, name)
-    content = context.services.content
-    sizes, platforms = await asyncio.to_thread(_parts, content, request.digest, name)
+    async with _PUSHING.setdefault(name, asyncio.Lock()):
+        earlier = await context.reader.read(queries.image, name) if request.merge else None
+        digest = request.digest
+        if earlier is not None:
+            digest = await asyncio.to_thread(_merge, context.services.content, earlier.digest, digest, name)
+        return await _give_name(context, digest, name)
+
+
+async def _give_name(context: Context, digest: str, name: str) -> ImageView:
+    sizes, platforms = await asyncio.to_thread(_parts, context.services.content, digest, name)
     if context.services.group is not None:
         await context.services.group.files.spread(sizes)
     await context.writer.apply(
@@ -52,8 +75,8 @@ async def push(context: Context, request: ImageRequest) -> ImageView:
             actor=context.actor,
             key=context.key,
             name=name,
-            digest=request.digest,
-            size=sizes[request.digest],
+            digest=digest,
+            size=sizes[digest],
             platforms=tuple(dict.fromkeys(platforms)),
             content=sizes,
         )
@@ -128,6 +151,33 @@ def _view(record: ImageRecord, records: Iterable[ImageRecord]) -> ImageView:
 
 
 # ---- manifests
+
+
+def _merge(content: Content, earlier: str, digest: str, name: str) -> str:
+    """Return the digest of a pushed image together with an earlier one's images for other platforms."""
+    _parts(content, digest, name)  # refuses an image that cannot be read
+    pushed = _list_images(content, digest, name)
+    try:
+        _parts(content, earlier, name)
+    except SwarmletError:  # the coordinator has lost its files, and this push repairs the name
+        return digest
+    before = _list_images(content, earlier, name)
+    images = combine_images(before, pushed)
+    if len(images) <= len(pushed):
+        return digest
+    index = msgspec.json.encode(Manifest(INDEX, 2, manifests=tuple(images)))
+    content.add(sha256_hex(index), 0, len(index), [index])
+    return sha256_hex(index)
+
+
+def _list_images(content: Content, digest: str, name: str) -> list[Part]:
+    """Return the entry that an index has for each platform of an image."""
+    data = _read(content, digest, name)
+    manifest = read_manifest(data)
+    if manifest.config is None:
+        return [one for entry in manifest.manifests for one in _list_images(content, entry.sha256, name)]
+    platform = read_platform(_read(content, manifest.config.sha256, name))
+    return [Part(manifest.media_type, len(data), f"sha256:{digest}", platform)]
 
 
 def _parts(content: Content, digest: str, name: str) -> tuple[dict[str, int], list[str]]:

@@ -8,12 +8,15 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterable
-from typing import Final
+from collections.abc import Callable, Iterable
+from typing import Final, Protocol
 
 from swarmlet.coordinator.nodes.image_requests import FetchedImage
 from swarmlet.coordinator.scheduling.replica_steps import ImageKey, ImageNews
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.model.image_volumes import find_moved_volume, may_keep_data
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.steps import all_images
 from swarmlet.model.workload import WorkloadSpec
 
@@ -21,10 +24,16 @@ from swarmlet.model.workload import WorkloadSpec
 RETRY_S: Final = 5.0
 RETRY_MOST_S: Final = 300.0
 
-#: Returns once a node, given by its uid, has the image of a workload or cannot have it.
-Fetch = Callable[[str, WorkloadSpec], Awaitable[FetchedImage]]
-
 logger = logging.getLogger("swarmlet.coordinator.planning")
+
+
+class Fetch(Protocol):
+    """Asks nodes for images."""
+
+    async def __call__(
+        self, node_uid: str, spec: WorkloadSpec, /, *, of: str = "", any_origin: bool = False
+    ) -> FetchedImage:
+        """Return once a node has a workload's image or cannot have it; ``of`` asks for a replica's image."""
 
 
 class ImageFetches:
@@ -84,11 +93,24 @@ class ImageFetches:
 
     async def _fetch_all(self, key: ImageKey) -> FetchedImage:
         """Let a node fetch the images of a version and of its steps; return the first failure, if any."""
-        for spec in all_images(self._cluster.version(key.workload_id, key.version).spec):
-            image = await self._fetch(key.node_uid, spec)
-            if image.failure is not None:
-                break
-        return image
+        wanted, images = self._cluster.version(key.workload_id, key.version).spec, []
+        for spec in all_images(wanted):
+            images.append(await self._fetch(key.node_uid, spec))
+            if images[-1].failure is not None:
+                return images[-1]
+        return await self._check_volumes(key, wanted, images[0])
+
+    async def _check_volumes(self, key: ImageKey, wanted: WorkloadSpec, image: FetchedImage) -> FetchedImage:
+        """Return a new image, or a failure if it would not find the data of the node's present replica."""
+        here = (one for one in self._cluster.latest(key.workload_id).values() if one.node_uid == key.node_uid)
+        ran = (one for one in here if one.state is AssignmentState.RUNNING or (one.restarts and is_live(one)))
+        old = next((one for one in ran if one.version != key.version), None)
+        if old is None or not may_keep_data(spec := self._cluster.version(key.workload_id, old.version).spec):
+            return image
+        running = await self._fetch(key.node_uid, spec, of=old.assignment_id, any_origin=True)
+        if running.may_pass and old.state is AssignmentState.RUNNING:
+            return running
+        return image._replace(failure=find_moved_volume(spec, running.volumes, wanted, image.volumes))
 
     def _tell(self, key: ImageKey) -> None:
         self._cluster.mark_dirty([key.workload_id])

@@ -60,7 +60,7 @@ async def describe(engine: Engine, name: str, image: Image) -> Fetched | None:
             other = await _inspect(engine, listed["Id"])
             if other and content_of(other) == content:
                 digests += registry_digests(other, name, containerd=True)
-    return Fetched(content, digests, f"linux/{image.made_for}" if image.made_for else "")
+    return Fetched(content, digests, f"linux/{image.made_for}" if image.made_for else "", image.volumes)
 
 
 async def listed_images(engine: Engine) -> Any:
