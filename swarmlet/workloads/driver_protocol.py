@@ -17,7 +17,7 @@ from swarmlet.model.gpus import Card
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.spec import HealthCheck
 from swarmlet.model.workload import Assignment, Resources
-from swarmlet.workloads.lifecycle.sight import Sight
+from swarmlet.workloads.lifecycle.replica import Sight
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.logs.output import LogBuffer
 

@@ -40,9 +40,8 @@ from swarmlet.workloads.driver_protocol import PASSING, WAITING, Job, NotYetErro
 from swarmlet.workloads.drivers import Drivers
 from swarmlet.workloads.exit_reasons import Exit, Hint, describe
 from swarmlet.workloads.lifecycle import events as ev
-from swarmlet.workloads.lifecycle.replica import Key, Replica
+from swarmlet.workloads.lifecycle.replica import Key, Replica, Sight
 from swarmlet.workloads.lifecycle.restarts import restarts_after, starts_with_node
-from swarmlet.workloads.lifecycle.sight import Sight
 from swarmlet.workloads.lifecycle.transitions import INTERRUPTED
 from swarmlet.workloads.limits import effective
 from swarmlet.workloads.replica_logs import ReplicaLogs

@@ -9,7 +9,7 @@ from swarmlet.errors import SwarmletError
 from swarmlet.model.workload import Assignment
 from swarmlet.workloads.driver_protocol import ExecSession, Job, Measure
 from swarmlet.workloads.exit_reasons import Exit
-from swarmlet.workloads.lifecycle.sight import Sight
+from swarmlet.workloads.lifecycle.replica import Sight
 from swarmlet.workloads.logs.output import STDOUT, LogBuffer
 
 

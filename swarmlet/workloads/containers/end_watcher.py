@@ -22,7 +22,7 @@ from swarmlet.workloads.containers.run import ContainerRun
 from swarmlet.workloads.containers.stream import EngineStreamError
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.exit_reasons import Exit
-from swarmlet.workloads.lifecycle.sight import Sight
+from swarmlet.workloads.lifecycle.replica import Sight
 
 #: Seconds between two listings of the containers, because an engine can lose an event.
 RESYNC_S = 60.0

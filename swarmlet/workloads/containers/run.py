@@ -18,7 +18,7 @@ from swarmlet.workloads.containers.request import read_measure
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
 from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.hints import why_unfit
-from swarmlet.workloads.lifecycle.sight import Sight
+from swarmlet.workloads.lifecycle.replica import Sight
 from swarmlet.workloads.logs.output import LogBuffer
 
 if TYPE_CHECKING:

@@ -13,7 +13,7 @@ from swarmlet.model.causes import NO_CAUSE, Cause
 from swarmlet.model.spec import Schedule, StartOrder
 from swarmlet.model.workload import Observation
 from swarmlet.workloads.exit_reasons import Exit
-from swarmlet.workloads.lifecycle.sight import Sight
+from swarmlet.workloads.lifecycle.replica import Sight
 
 
 class Timer(enum.StrEnum):

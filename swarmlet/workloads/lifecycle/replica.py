@@ -7,12 +7,13 @@ from typing import NamedTuple
 
 import msgspec
 from msgspec import UNSET, UnsetType
+from msgspec.structs import replace
 
+from swarmlet.errors import Code
 from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind, cause_of
 from swarmlet.model.runs import Ran
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import Assignment, Observation
-from swarmlet.workloads.lifecycle.sight import Sight, explain_sight
 
 #: Observation numbers reserved by one journal write. A crash skips at most this many.
 RESERVE = 64
@@ -37,6 +38,22 @@ class Phase(enum.StrEnum):
 IDLE: frozenset[Phase] = frozenset({Phase.WAITING, Phase.PREPARING, Phase.BACKING_OFF, Phase.RESTING})
 #: Phases in which a replica uses part of what the node lends.
 OCCUPYING: frozenset[Phase] = frozenset(Phase) - {Phase.WAITING, Phase.RESTING, Phase.ENDED}
+
+
+class Sight(enum.StrEnum):
+    """How much a node sees of a run."""
+
+    WATCHED = ""  # it will learn of the end at once
+    ALIVE = "alive"  # it sees the container's processes
+    GONE = "gone"  # it sees that they have ended
+    UNKNOWN = "unknown"
+
+
+_SEEN = {
+    Sight.ALIVE: "the container is still running",
+    Sight.GONE: "the container has exited",
+    Sight.UNKNOWN: "the container's state is unknown",
+}
 
 
 class Now(NamedTuple):
@@ -153,12 +170,14 @@ class Replica(msgspec.Struct, frozen=True, omit_defaults=True):
     def observation(self) -> Observation:
         """Return the observation of the replica for the cluster."""
         reason, cause = self.reason, self.cause
+        is_running = self.state is AssignmentState.RUNNING
         if self.sight:
-            is_running = self.state is AssignmentState.RUNNING
-            reason, cause = explain_sight(self.sight, cause_of(self), is_running=is_running)
-        elif self.old_dns and self.state is AssignmentState.RUNNING and not cause_of(self).kind:
+            reason = f"the node's container engine is not responding, and {_SEEN[self.sight]}"
+            known = cause_of(self) if is_running and self.sight is Sight.ALIVE else Cause(CauseKind.UNSEEN)
+            cause = replace(known, code=Code.ENGINE_MISSING)
+        elif self.old_dns and is_running and not cause_of(self).kind:
             reason = "; ".join(filter(None, (self.old_dns, reason)))
-            cause = msgspec.structs.replace(cause_of(self), kind=CauseKind.OLD_DNS)
+            cause = replace(cause_of(self), kind=CauseKind.OLD_DNS)
         return Observation(
             assignment_id=self.assignment.assignment_id,
             epoch=self.assignment.epoch,

@@ -14,9 +14,8 @@ from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import OnPartition
 from swarmlet.workloads.exit_reasons import Exit, shell_code
 from swarmlet.workloads.lifecycle import events as ev
-from swarmlet.workloads.lifecycle.replica import RESERVE, Ending, Now, Phase, Replica
+from swarmlet.workloads.lifecycle.replica import RESERVE, Ending, Now, Phase, Replica, Sight
 from swarmlet.workloads.lifecycle.restarts import STEADY_S, backoff_s
-from swarmlet.workloads.lifecycle.sight import Sight
 
 #: Grace on a lapsed lease, in seconds: the replica must be gone before another node may start it (N4).
 LAPSE_GRACE_S = 2.0

@@ -14,7 +14,7 @@ from swarmlet.model.spec import HealthCheck
 from swarmlet.workloads.driver_protocol import ExecSession, Measure
 from swarmlet.workloads.exit_reasons import Exit, Hint
 from swarmlet.workloads.hints import what_lacks
-from swarmlet.workloads.lifecycle.sight import Sight
+from swarmlet.workloads.lifecycle.replica import Sight
 from swarmlet.workloads.logs.output import STDERR, STDOUT, LogBuffer
 from swarmlet.workloads.logs.output_rate import Pace
 

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
+import os
+import signal
+import socket as sockets
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,9 +16,12 @@ from urllib.parse import quote
 
 import pytest
 
+from swarmlet.model.states import AssignmentState
 from tests.integration import own_engines as own
 from tests.integration.harness import World, eventually
 from tests.integration.hostile import seen_off
+from tests.integration.workload_node import workload_node
+from tests.unit.workloads.samples import assignment
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -153,3 +160,43 @@ def test_an_update_waits_for_the_engine_beyond_its_deadline(tmp_path: Path, live
         eventually(lambda: one.count("shop/web") == [1], "the health check")
         assert is_new_one_running()
         assert one.workload("shop/web")["version"] == 2
+
+
+def test_a_service_moves_away_from_a_dead_engine_and_a_task_that_may_have_succeeded_stays(
+    tmp_path: Path,
+) -> None:
+    def homes(name: str) -> list[tuple[str, str]]:
+        return [(replica["node"], replica["state"]) for replica in one.workload(name)["assignments"]]
+
+    with own.cell() as cell, shop(tmp_path, live_restore=False) as one:
+        work = {"image": "shell", "command": ["sh", "-c", SERVE]}
+        one.deploy("shop.yaml", {"app": "shop", "workloads": {"web": work}})
+        one.world.stratoswarm_ok("run", "-d", "--name", "task", "shell", "--", "sh", "-c", SERVE)
+        eventually(lambda: one.count("task") == [1], "the task")
+        socket = own.dockerd(cell, bridges=True)
+        own.with_shell(cell, socket)
+        one.world.device("spare", token=one.world.token("--allow", "docker"), SWARM_DOCKER_HOST=str(socket))
+        one.world.wait_state("spare", "ready")
+
+        own.stop_dockerd(one.cell)
+        eventually(lambda: ("spare", "running") in homes("shop/web"), "the move", 90)
+        assert ([node for node, _ in homes("task")], one.count("task")) == (["pi"], [0])
+
+
+def test_a_container_of_podman_is_seen_running_without_podmans_socket(tmp_path: Path) -> None:
+    own.lacking("podman", "catatonit")
+
+    async def run(socket: Path, image: str) -> None:
+        async with workload_node(tmp_path / "data", engine=str(socket)) as node:
+            await node.run(assignment(image=image, command=("sleep", "forever")))
+            await node.until_state(AssignmentState.RUNNING)
+            with sockets.socket(sockets.AF_UNIX) as line:
+                line.connect(str(socket))
+                os.kill(line.getsockopt(sockets.SOL_SOCKET, sockets.SO_PEERCRED), signal.SIGKILL)
+            await node.until(lambda: node.supervisor.has_unwatched, "the engine was not missed")
+            seen = await node.until_state(AssignmentState.RUNNING)
+            assert "the container is still running" in seen.reason
+
+    with own.cell() as cell:
+        socket = own.podman(cell)
+        asyncio.run(run(socket, own.loaded(cell, socket, tmp_path)))

@@ -14,8 +14,7 @@ from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.lifecycle import events as ev
 from swarmlet.workloads.lifecycle import machine, restarts, transitions
 from swarmlet.workloads.lifecycle.machine import IllegalTransitionError, recover, step
-from swarmlet.workloads.lifecycle.replica import RESERVE, Now, Phase, Replica
-from swarmlet.workloads.lifecycle.sight import Sight
+from swarmlet.workloads.lifecycle.replica import RESERVE, Now, Phase, Replica, Sight
 from tests.unit.workloads.samples import NOW, replica
 
 LATER = Now(boot=NOW.boot + 5, ms=NOW.ms + 5000, jitter=0.5)
