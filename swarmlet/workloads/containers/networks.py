@@ -26,7 +26,6 @@ from swarmlet.model.workload import Assignment
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.engine_errors import GoneError
 from swarmlet.workloads.containers.identity import (
-    ENDED,
     LABEL_APP,
     LABEL_ASSIGNMENT,
     LABEL_CLUSTER,
@@ -216,12 +215,14 @@ class ApplicationNetworks:
         return await self._list_taken(self.name_of(app), None, "")
 
     async def _list_taken(self, name: str, own: Assignment | None, replica: str) -> set[str | None]:
-        """Return the addresses of the containers in a network, except those of one replica."""
+        """Return the addresses of the containers in a network, except those of one replica.
+
+        An ended container keeps its address: it may be about to start again.
+        """
         endpoints = [
             container["NetworkSettings"]["Networks"].get(name) or {}
             for container in await containers_in(self._engine, name)
-            # Docker lists the last container of this replica as running for a moment after its end.
-            if container["State"] not in ENDED and not (own and _is_of(container["Labels"] or {}, own))
+            if not (own and _is_of(container["Labels"] or {}, own))
         ]
         return {
             *(endpoint.get("IPAddress") for endpoint in endpoints),
