@@ -218,7 +218,8 @@ command such as `stratoswarm nodes grant NODE --allow host-network`.
 
 **Files.** A container can write to `/tmp`, and wherever its user has permission. These files are stored on
 disk and deleted with the container. They count towards `SWARM_MAX_STORAGE_GB`, and the node stops a container
-that exceeds that limit. `/run` (8 MB) and `/dev/shm` are in memory, and count towards the container's memory.
+that exceeds that limit. `/dev/shm` is in memory, and counts towards the container's memory. So does `/run`
+(8 MB) in a container with reduced privileges that does not start as root.
 
 If a container is not allowed to start as root, the node makes some of the image's directories writable by
 giving them to the container's user. These are the empty directories under `/var` and under the working

@@ -42,7 +42,6 @@ TOLD_BY_MANUAL = {
     "Labels": (Difference.NOTES, "texts lists maps"),
     "Annotations": (Difference.NOTES, "lists"),
     "Env.OF_IMAGE": (Difference.VARIABLES, "unkept"),
-    "Tmpfs": (Difference.SCRATCH, "texts numbers extended"),
     "Env.DOUBLE": (Difference.VARIABLES, "lists"),
 }
 #: The key whose warning tells that a trait differs, unless both have one name.
@@ -65,6 +64,7 @@ def _traits(container: Mapping[str, Any]) -> Traits:
     is_root = traits["User"] in {"", "0", "0:0"}
     network = traits["NetworkMode"].partition(":")[0]
     variables = (entry.split("=", 1) for entry in traits.pop("Env") if "=" in entry)
+    in_memory = (mount["Target"] for mount in traits.get("Mounts") or () if mount["Type"] == "tmpfs")
     traits |= {f"Env.{name}": [value] for name, value in variables if not name.startswith("SWARM_")}
     traits |= {
         "Capabilities": usual | added,
@@ -80,7 +80,7 @@ def _traits(container: Mapping[str, Any]) -> Traits:
         },
         "ExtraHosts": set(traits["ExtraHosts"] or ()),
         "Ulimits": {limit["Name"]: limit for limit in traits["Ulimits"] or ()},
-        "Tmpfs": {path for path in traits.get("Tmpfs") or () if not path.startswith("/mnt/")},
+        "Tmpfs": {*(traits.get("Tmpfs") or ()), *in_memory},
         "StopSignal": traits.get("StopSignal", "").removeprefix("SIG"),
         "NanoCpus": round(traits["NanoCpus"] / 1e6),
         **{field: math.ceil(traits[field] / 1e6) for field in ("Memory", "MemorySwap", "ShmSize")},
@@ -180,6 +180,8 @@ def untold(
     }
     if theirs.get("PidsLimit", 0) <= 0:
         told.add("PidsLimit")  # Difference.PROCESSES
+    if theirs.get("ReadonlyRootfs"):
+        told.add("Tmpfs")  # Difference.SCRATCH
     if theirs.get("NetworkMode") == "host" and ours["Capabilities"] | {"NET_RAW"} == theirs["Capabilities"]:
         told.add("Capabilities")  # Difference.RAW_SOCKETS
     for trait in sorted((theirs.keys() | ours.keys()) - told):

@@ -39,7 +39,13 @@ from swarmlet.workloads.containers.images.delivery import Deliveries
 from swarmlet.workloads.containers.images.derived_images import Filling, uncovered, volumes_with_files
 from swarmlet.workloads.containers.images.emulators import is_emulated
 from swarmlet.workloads.containers.images.fetched_images import FetchedImages
-from swarmlet.workloads.containers.images.user_and_paths import Image, Places, as_asked, with_root
+from swarmlet.workloads.containers.images.user_and_paths import (
+    Image,
+    Places,
+    as_asked,
+    keep_run_of_image,
+    with_root,
+)
 from swarmlet.workloads.containers.isolation import StrictNetworks
 from swarmlet.workloads.containers.kept import ChangedError
 from swarmlet.workloads.containers.networks import ApplicationNetworks
@@ -366,6 +372,8 @@ class ContainerDriver:
         places = with_root(
             assignment.spec, image, places, allowed=self._allows_root(assignment.spec, facts), held=held
         )
+        if self._choose_level(assignment, facts) is not privileges.Level.REDUCED:
+            places = keep_run_of_image(places)
         if self._filling is not None:
             grant = grant.plus(await self._filling.mounts(job, image, places.owner, grant))
         return places, grant

@@ -65,7 +65,9 @@ def own_folders(spec: WorkloadSpec, places: Places, grant: Grant) -> tuple[Folde
     """Return the directories that a container's user gets on its own disk, without those of the node."""
     if is_read_only(spec):
         return ()
-    granted = tuple(f"{from_root(place.target)}/" for place in grant.places)
+    targets = [f"{from_root(place.target)}/" for place in grant.places]
+    # In most images ``/var/run`` is a link to ``/run``, so what is mounted there is also at ``/run``.
+    granted = (*targets, *(path.removeprefix("/var") for path in targets if path.startswith("/var/run/")))
     return tuple(folder for folder in places.given if not f"{folder.path}/".startswith(granted))
 
 

@@ -17,8 +17,7 @@ from swarmlet.workloads.containers.identity import LABEL_BASE, LABEL_FILES
 
 #: The user of a container that may not begin as root, if its image has no volume of another user.
 NOBODY = 65534
-#: Directories that are read of an image. ``/run`` is always in memory, so its directories have to be created
-#: again.
+#: Directories that are read of an image. Where ``/run`` is in memory, its directories are created again.
 LOOKED_AT = ("/run", "/var")
 #: Most directories in memory of one container.
 MOST = 32
@@ -166,6 +165,17 @@ def _as_root(places: Places, image_user: str) -> Places:
     user = f"0:{0 if group == 'root' else group}" if group else "0"
     shared = tuple(folder for folder in places.given if folder.path == "/tmp")  # noqa: S108 - of the image
     return places._replace(user=user, owner=_ROOT, run=(), given=shared, wants_root=False)
+
+
+def keep_run_of_image(places: Places) -> Places:
+    """Return places whose ``/run`` is on the container's disk, with what the image has there.
+
+    A user that can become root by ``sudo`` may start sshd, which refuses directories that are not root's.
+    """
+    if places.is_root:
+        return places
+    others = (folder for folder in places.given if not _is_below(f"{folder.path}/", "/run"))
+    return places._replace(run=(), given=(*others, Folder("/run", _SHARED_MODE)))
 
 
 def places(

@@ -126,6 +126,15 @@ def test_a_volume_keeps_its_owner_where_the_image_would_give_the_directory_away(
     assert request.own_folders(closed, places, grant) == ()
 
 
+@pytest.mark.parametrize(("target", "left"), [("/var/run", []), ("/var/run/db", ["/run"]), ("/run", [])])
+def test_a_folder_of_the_node_keeps_its_owner_also_behind_the_link_to_run(
+    target: str, left: list[str]
+) -> None:
+    places = Places(given=(Folder("/run", 0o1777), Folder("/run/db", 0o755)))
+    grant = Grant(places=(HostPath("/srv/sockets", target, writable=True),))
+    assert [one.path for one in request.own_folders(assignment(image="img").spec, places, grant)] == left
+
+
 @pytest.mark.parametrize(
     ("spec", "allowed", "held", "user", "lacks"),
     [

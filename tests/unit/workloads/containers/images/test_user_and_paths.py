@@ -11,7 +11,7 @@ import pytest
 
 from swarmlet.workloads.containers.images import inspection
 from swarmlet.workloads.containers.images.inspection import read_places
-from swarmlet.workloads.containers.images.user_and_paths import Folder, Places, unseen
+from swarmlet.workloads.containers.images.user_and_paths import Folder, Places, keep_run_of_image, unseen
 
 #: What every image made of Debian has below /var.
 DEBIAN = {
@@ -120,6 +120,12 @@ def test_an_image_with_a_user_of_its_own_keeps_it_and_gets_only_what_that_one_ow
         assert (found.user, found.owner) == (user, owner)
         assert found.memory == ("/run/lock", "/var/lib/grafana", "/var/lib/grafana/plugins")
         assert found.given == (SHARED,), "it may write to them anyway"
+
+
+@pytest.mark.parametrize("more", [{}, {"/run/utmp": (0, 0)}])
+def test_with_the_privileges_of_the_engine_directories_in_run_keep_their_owners(more) -> None:
+    found = keep_run_of_image(seen({"/run/": (0, 0), "/run/sshd/": (0, 0), **more}, "server"))
+    assert (found.run, found.given) == ((), (SHARED, Folder("/run", 0o1777)))
 
 
 def test_what_an_image_has_in_run_and_tmp_stays_visible() -> None:
