@@ -93,8 +93,8 @@ class Difference(enum.Enum):
         "environment"
     )
     SCRATCH = _HARMLESS, "", "", (
-        "A  tmpfs  without a size holds 64 MB, and programs can run from it. Even with  read_only,  every "
-        "user can write to  /run  and  /tmp"
+        "A  tmpfs  without a size holds 64 MB, and programs can run from it. With  read_only,  every "
+        "user can still write to  /run  and  /tmp"
     )
     OWNERS = _HARMLESS, "", "", (
         "A new volume and a  tmpfs  belong to the service's  user,  not to root as in Compose"

@@ -376,6 +376,10 @@ class ContainerDriver:
             places = keep_run_of_image(places)
         if self._filling is not None:
             grant = grant.plus(await self._filling.mounts(job, image, places.owner, grant))
+        if grant.places and not facts.follows_links:
+            moved = await self._engine.find_mounts(image, [place.target for place in grant.places])
+            mounted = (place._replace(target=moved.get(place.target, place.target)) for place in grant.places)
+            grant = grant._replace(places=tuple(mounted))
         return places, grant
 
     async def _mount_zone(self, spec: WorkloadSpec, image: Image) -> Grant:

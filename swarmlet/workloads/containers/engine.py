@@ -38,7 +38,7 @@ from swarmlet.workloads.containers.identity import (
     helper_names,
     read_found,
 )
-from swarmlet.workloads.containers.images.inspection import look_into, program_of
+from swarmlet.workloads.containers.images.inspection import find_mounts, look_into, program_of
 from swarmlet.workloads.containers.images.user_and_paths import Image, Places, read_image, unseen
 from swarmlet.workloads.containers.images.wasted_downloads import WastedDownloads
 from swarmlet.workloads.containers.logins import login_for
@@ -168,6 +168,14 @@ class Engine:
                     return unseen(image.user)
                 self._places[key] = found_places
             return self._places[key]
+
+    async def find_mounts(self, image: Image, targets: Sequence[str]) -> dict[str, str]:
+        """Return the path without links of each of these mounts that lies behind a link of a local image."""
+        labels = {LABEL_NODE: self._node.node_uid}
+        async with self._image_lock:
+            with contextlib.suppress(GoneError):  # the start reports a missing image
+                return await self._blocking(lambda calls: find_mounts(calls, image, labels, targets))
+        return {}
 
     def name_lock(self, name: str) -> asyncio.Lock:
         """Return the lock to hold while moving an image's name: a pull finds its image by that name."""

@@ -18,6 +18,9 @@ _PROCESSORS = {
 #: Refusals because the engine's init (Docker, Podman) or a control group (crun, runc) is missing.
 _NO_INIT = re.compile(r"docker-init|container-init|catatonit")
 
+#: Refusals to copy files because a mount lies behind a link (Docker 29.5.1 and 29.7.0, and Debian's builds).
+_NO_LINKS = re.compile(r"path escapes from parent|mkdirat \S+: file exists")
+
 _NO_GROUP = re.compile(
     r"controller `(cpu|memory|pids)` is not available|/(cpu|memory|pids)\.max: no such file"
 )
@@ -62,6 +65,8 @@ class EngineFeatures(NamedTuple):
     snap: bool = False
     #: The folders with its images and volumes.
     folders: tuple[str, ...] = ()
+    #: Whether it copies the files of a container that has a mount behind a link of its image.
+    follows_links: bool = True
 
 
 def read_facts(
@@ -130,10 +135,10 @@ def without(facts: EngineFeatures, refusal: str) -> EngineFeatures | None:
     """
     if facts.init and lacks_init(refusal):
         return facts._replace(init=False, lack=refusal)
+    if facts.follows_links and _NO_LINKS.search(refusal):
+        return facts._replace(follows_links=False)
     missing = _NO_GROUP.search(refusal)
-    if missing is None:
-        return None
-    match missing[1] or missing[2]:
+    match missing and (missing[1] or missing[2]):
         case "cpu" if facts.cpu:
             return facts._replace(cpu=False)
         case "memory" if facts.memory:

@@ -19,9 +19,14 @@ from swarmlet.workloads.driver_protocol import Job, Node
 
 #: The fields of ``HostConfig`` that depend on the node, and that a container has for life.
 _FIXED: Final = (
-    "Binds", "CapAdd", "DeviceRequests", "Devices", "GroupAdd", "Mounts", "NetworkMode", "PortBindings",
+    "CapAdd",
+    "DeviceRequests",
+    "Devices",
+    "GroupAdd",
+    "NetworkMode",
+    "PortBindings",
     "SecurityOpt",
-)  # fmt: skip
+)
 
 
 class ChangedError(Exception):
@@ -32,7 +37,11 @@ def hash_setup(job: Job, image_id: str, body: Mapping[str, Any]) -> str:
     """Return a hash of all in a create request that cannot change later; no value of a secret is in it."""
     spec = msgspec.structs.replace(job.assignment.spec, image=None)  # it may get its digest later
     is_limited = job.bounds.cpu is not None, job.bounds.memory_mb is not None
-    fixed = [body["HostConfig"].get(name) for name in _FIXED]
+    host = body["HostConfig"]
+    # Workload and image decide where mounts are, and a target may be named with or without links.
+    mounts = [mount | {"Target": ""} for mount in host.get("Mounts") or ()]
+    binds = [bind.split(":")[::2] for bind in host.get("Binds") or ()]
+    fixed = [mounts, binds, *(host.get(name) for name in _FIXED)]
     setup = (identity.spec_hash(spec), image_id, body["User"], is_limited, fixed)
     return sha256_hex(msgspec.json.encode(setup, order="sorted"))[:32]
 

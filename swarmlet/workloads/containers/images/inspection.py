@@ -11,7 +11,7 @@ import io
 import posixpath
 import tarfile
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 from swarmlet.model.tar_limits import BoundedTar
@@ -58,11 +58,27 @@ Fetch = Callable[[str], Generator[bytes] | None]
 
 def look_into(calls: Calls, image: Image, labels: Mapping[str, str]) -> Places:
     """Create a container of an image with these labels, read its places, and remove it."""
+    with _open_image(calls, image, labels) as fetch:
+        return read_places(fetch, image.user, image.volumes, image.directory)
+
+
+def find_mounts(
+    calls: Calls, image: Image, labels: Mapping[str, str], targets: Collection[str]
+) -> dict[str, str]:
+    """Return where an image's links lead these mounts, by reading a container with these labels."""
+    from swarmlet.workloads.containers.images.links import resolve_mounts  # noqa: PLC0415 - rare
+
+    with _open_image(calls, image, labels) as fetch:
+        return resolve_mounts(targets, image.volumes, cache(partial(_read_link, fetch)))
+
+
+@contextlib.contextmanager
+def _open_image(calls: Calls, image: Image, labels: Mapping[str, str]) -> Iterator[Fetch]:
     host = {"NetworkMode": "none"}
     body = {"Image": image.identity, "Entrypoint": ["-"], "Labels": labels, "HostConfig": host}
     container_id = calls.json("/containers/create", "POST", body)["Id"]
     try:
-        return read_places(partial(_fetch, calls, container_id), image.user, image.volumes, image.directory)
+        yield partial(_fetch, calls, container_id)
     finally:
         calls.remove(container_id)
 
@@ -175,6 +191,12 @@ def _first(fetch: Fetch, path: str) -> ImageFile | None:
     with _archive(fetch, path) as archive:
         member = None if archive is None else archive.next()
         return None if member is None else _entry(member, path)
+
+
+def _read_link(fetch: Fetch, path: str) -> str:
+    with _archive(fetch, path) as archive:
+        member = None if archive is None else archive.next()
+        return member.linkname if member is not None and member.issym() else ""
 
 
 def _entry(member: tarfile.TarInfo, path: str) -> ImageFile:

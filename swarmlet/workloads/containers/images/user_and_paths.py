@@ -172,10 +172,8 @@ def keep_run_of_image(places: Places) -> Places:
 
     A user that can become root by ``sudo`` may start sshd, which refuses directories that are not root's.
     """
-    if places.is_root:
-        return places
     others = (folder for folder in places.given if not _is_below(f"{folder.path}/", "/run"))
-    return places._replace(run=(), given=(*others, Folder("/run", _SHARED_MODE)))
+    return places._replace(run=(), given=tuple(others))
 
 
 def places(

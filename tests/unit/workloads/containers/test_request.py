@@ -374,6 +374,8 @@ def test_limits_that_a_rootless_podman_would_ignore_are_told_as_not_enforced() -
     [
         ('exec: "docker-init": executable file not found in $PATH', {"init"}),
         ("container-init binary not found on the host: stat /usr/libexec/podman/catatonit", {"init"}),
+        ("500 openat etc/localtime: path escapes from parent", {"follows_links"}),
+        ("500 mkdirat var/run: file exists", {"follows_links"}),
         ("crun: the requested cgroup controller `cpu` is not available: OCI runtime error", {"cpu"}),
         ("crun: the requested cgroup controller `pids` is not available: OCI runtime error", {"pids"}),
         (
@@ -385,7 +387,8 @@ def test_limits_that_a_rootless_podman_would_ignore_are_told_as_not_enforced() -
 def test_what_an_engine_turns_out_to_lack_is_asked_for_no_more(refusal: str, left: set[str]) -> None:
     less = features.without(FACTS, refusal)
     assert less is not None
-    assert {name for name in ("init", "memory", "swap", "cpu", "pids") if not getattr(less, name)} == left
+    names = ("init", "memory", "swap", "cpu", "pids", "follows_links")
+    assert {name for name in names if not getattr(less, name)} == left
     assert features.without(less, refusal) is None
     assert features.without(FACTS, "Conflict. The container name is already in use") is None
 

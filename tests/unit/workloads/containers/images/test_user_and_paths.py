@@ -125,7 +125,7 @@ def test_an_image_with_a_user_of_its_own_keeps_it_and_gets_only_what_that_one_ow
 @pytest.mark.parametrize("more", [{}, {"/run/utmp": (0, 0)}])
 def test_with_the_privileges_of_the_engine_directories_in_run_keep_their_owners(more) -> None:
     found = keep_run_of_image(seen({"/run/": (0, 0), "/run/sshd/": (0, 0), **more}, "server"))
-    assert (found.run, found.given) == ((), (SHARED, Folder("/run", 0o1777)))
+    assert (found.run, found.given) == ((), (SHARED,))
 
 
 def test_what_an_image_has_in_run_and_tmp_stays_visible() -> None:
