@@ -6,13 +6,14 @@ Foreign ones are emulated, with the file system and the kernel of this machine.
 from __future__ import annotations
 
 import json
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.image import programs, rootfs, tiny
-from tests.image.boxes import METRICS, Fleet, absent, fleet
+from tests.image.boxes import METRICS, NATIVE, Fleet, absent, fleet
 from tests.integration.harness import Programs, eventually
 
 pytestmark = [pytest.mark.docker, pytest.mark.image, pytest.mark.timeout(rootfs.PATIENCE_S)]
@@ -31,6 +32,14 @@ print(json.dumps([asyncio.run(add()), struct.calcsize("P") * 8, hashlib.sha256(b
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleet]:
     with fleet(tmp_path_factory.mktemp("architectures")) as made:
         yield made
+
+
+@pytest.fixture(scope="module")
+def public_root() -> Iterator[Path]:
+    """A folder that all users can enter: qemu has no Landlock, so each workload gets a user of its own."""
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as name:
+        Path(name).chmod(0o755)
+        yield Path(name)
 
 
 @pytest.mark.parametrize("platform", ["linux/amd64", "linux/arm64", "linux/arm/v7"])
@@ -79,20 +88,25 @@ def test_a_device_joins_works_measures_comes_back_and_leaves(
 
 @pytest.mark.parametrize("platform", ["linux/amd64", "linux/arm64", "linux/arm/v7"])
 def test_the_one_file_program_joins_and_works(
-    request: pytest.FixtureRequest, tmp_path: Path, platform: str
+    request: pytest.FixtureRequest, public_root: Path, platform: str
 ) -> None:
     reason = absent(platform)
     if reason:
         pytest.skip(reason)
     cluster: Fleet = request.getfixturevalue("cluster")
     name = f"file-{ARCHITECTURE[platform].replace('_', '-')}"
-    program = programs.write(tmp_path / "swarmlet", tag=rootfs.tag_of(platform))
-    cluster.of_devices = Programs((), ("env", f"SWARMLET_UNPACK_DIR={tmp_path}", str(program)))
+    public = public_root / name
+    program = programs.write(public / "swarmlet", tag=rootfs.tag_of(platform))
+    # qemu refuses CLONE_PARENT, with which an agent that may make namespaces starts its workloads.
+    limits = () if platform == NATIVE else ("setpriv", "--bounding-set=-sys_admin")
+    cluster.of_devices = Programs((), (*limits, "env", f"SWARMLET_UNPACK_DIR={public}", str(program)))
 
     cluster.device(name, token=cluster.token())
     assert cluster.ready(name)["profile"]["hardware"]["architecture"] == ARCHITECTURE[platform]
-    assert cluster.work(name, "sh", "-c", "echo it works") == "it works\n"
-    (python,) = tmp_path.glob("*/bin/python3")
+    (greet := public / "greet").write_bytes(tiny.program(platform, "hello from a static program"))
+    greet.chmod(0o755)
+    assert cluster.work(name, str(greet)) == "hello from a static program\n"
+    (python,) = public.glob("*/bin/python3")
     assert json.loads(cluster.work(name, str(python), "-c", PROGRAM)) == [45, int(BITS[platform]), "e3b0c442"]
 
 
