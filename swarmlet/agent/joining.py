@@ -128,7 +128,7 @@ async def become_member(newcomer: Newcomer, steps: Steps) -> Credentials:
         name=device.profile.node_id,
         profile=device.profile,
         version=__version__,
-        capabilities=(*step_texts.capabilities(device.profile), *[OFFERED] * is_offered),
+        capabilities=(*step_texts.capabilities(device.profile), *([OFFERED] if is_offered else [])),
         boot_id=device.boot_id,
         limits=config.limits(),
     )

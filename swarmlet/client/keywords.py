@@ -64,6 +64,7 @@ class ProcessFields(WorkerFields, total=False):
 class RunFields(ProcessFields, total=False):
     """All fields of a workload in a deploy file."""
 
+    after: Mapping[str, str] | None
     command: Words | None
     deadline: str | None
     image: str | None

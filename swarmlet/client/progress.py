@@ -3,23 +3,27 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from swarmlet.client import wait
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.causes import CauseKind, cause_of
+from swarmlet.model.causes import CRASHES, CauseKind, cause_of, without_retry
 from swarmlet.model.deployment_view import KEEPS_VERSION, Change, ChangeView
 from swarmlet.model.membership import NodeState, start_or_recover, start_or_remove
 from swarmlet.model.names import few
-from swarmlet.model.rollout import Obstacle, Phase, UpdateView
+from swarmlet.model.rollout import Obstacle, Phase, UpdateView, describe_running
 from swarmlet.model.spec import Condition, Mode
 from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
 from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadView
 from swarmlet.model.workload import RestartPolicy, ends_by_itself, keeps_running, served_ports
 
+#: The changes after which all replicas are new.
+_NEW = frozenset({Change.CREATE, Change.REPLACE})
+#: The causes of a replica that does not come to run by itself.
+_STUCK = frozenset({*CRASHES, CauseKind.ERROR, CauseKind.BLOCKED})
 #: A replica that restarted so often does not recover by itself.
 _MOST_RESTARTS = 3
 #: Seconds for which an update has to wait before the command ends: longer where the cluster tries again.
@@ -74,7 +78,45 @@ def change_status(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
         return update_status
     if item.spec.mode is Mode.CRON and item.state in {WorkloadState.SCHEDULED, WorkloadState.RUNNING}:
         return ChangeStatus(f"is {item.state}{_because(item.reason)}", End.THROUGH)
-    return _tasks(item) if ends_by_itself(item.spec) else _down(item) or _replicas(expected, item)
+    status = _tasks(item) if ends_by_itself(item.spec) else _down(item)
+    return status or _beside_failing_devices(expected, item) or _replicas(expected, item)
+
+
+def _list_failing_devices(item: WorkloadView) -> list[AssignmentView]:
+    """Return the replicas of a daemon that fail on their nodes, if it works on other nodes."""
+    if item.spec.mode is not Mode.DAEMON or not item.running:
+        return []
+    newest = {one.replica: one for one in reversed(item.assignments)}.values()
+    healthy = {one.assignment_id for one in _healthy(item) if not _exits_since_update(item, one)}
+    return [
+        one
+        for one in newest
+        if not one.stop and one.version == item.version and one.node_state is not NodeState.DOWN
+        if one.assignment_id not in healthy
+        if one.state is AssignmentState.FAILED or cause_of(one).kind in _STUCK or one.exits
+    ]
+
+
+def _exits_since_update(item: WorkloadView, replica: AssignmentView) -> bool:
+    """Return whether a replica kept exiting at the last step of an update; it may run at this moment."""
+    update, exits = item.update, replica.exits
+    return bool(update and exits and exits.began_ms <= update.since_ms and exits.is_loop(update.since_ms))
+
+
+def _list_broken_late(expected: ChangeView, item: WorkloadView, update: UpdateView) -> list[AssignmentView]:
+    """Return the replicas of a daemon that worked until an update, which did not go back for them."""
+    if expected.change is not Change.UPDATE or item.version != expected.version:
+        return []
+    has_ended = update.phase is Phase.SETTLED or update.obstacle is not None
+    late = set(update.late or ()) if has_ended else set()
+    return [one for one in _list_failing_devices(item) if one.replica in late] if late else []
+
+
+def _describe_failing(replicas: Sequence[AssignmentView]) -> str:
+    """Return the nodes of failing replicas, with the reason of the first."""
+    first = min(replicas, key=lambda one: one.node)
+    reason = without_retry(first) or (without_retry(first.exits) if first.exits else "")
+    return f"it does not work on {few(sorted(one.node for one in replicas), 5)}{_because(reason)}"
 
 
 def _down(item: WorkloadView) -> ChangeStatus | None:
@@ -154,7 +196,8 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
         return unstarted
     serves, look = f"{item.running} of {item.wanted} replicas are running", wait.why_failed(item)
     if item.version != expected.version:
-        serves = f"version {item.version} {'is still running' if item.running else 'is not running either'}"
+        online = (one.version for one in _healthy(item) if one.node_state is not NodeState.DOWN)
+        serves = describe_running(online, item.version)
         serves += f" (image {item.spec.image})" if item.spec.image else ""
         serves += _not_rolled_back(item, expected.version)
         culprit = item.update and cause_of(item.update).other
@@ -250,6 +293,8 @@ def _waits_for_window(expected: ChangeView, item: WorkloadView, update: UpdateVi
 
 def _update_status(expected: ChangeView, item: WorkloadView, update: UpdateView) -> ChangeStatus | None:
     """Return the status of an update that goes on or waits; ``None`` once it is through."""
+    if broken := _list_broken_late(expected, item, update):
+        return ChangeStatus(f"{_describe_failing(broken)}; the other nodes keep this version", End.FAILED)
     waits = bool(update.opens_ms)
     return (
         _waits_for_window(expected, item, update)
@@ -291,6 +336,8 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
     """Return the status of an update that goes on; nobody has to wait for nodes that are off."""
     runs = f"version {update.version} runs on {update.updated} of {update.wanted} replicas"
     runs += _offline(one for one in _healthy(item) if one.version == update.version)
+    if update.obstacle is not None and (failing := _list_failing_devices(item)):
+        runs += f" ({_describe_failing(failing)})"
     if update.obstacle is None:
         watched = (
             " and is being tested there before the other replicas are updated"
@@ -345,7 +392,7 @@ def _replicas(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
         return ChangeStatus(said, End.THROUGH)
     if item.spec.mode is Mode.DAEMON and not item.wanted:  # the scheduler has not counted its nodes yet
         return _waits(item) or ChangeStatus("is starting")
-    crashing = _crashing(item, told_new=expected.change in {Change.CREATE, Change.REPLACE})
+    crashing = _crashing(item, told_new=expected.change in _NEW)
     fails_check = cause_of(item).kind == CauseKind.CHECK_FAILED or item.condition == "unhealthy"
     is_sick = expected.change is Change.UNCHANGED and fails_check
     if crashing or (is_sick and not item.running):
@@ -362,6 +409,21 @@ def _replicas(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
     return _waits(item) or ChangeStatus(
         f"{len(healthy)} of {item.wanted} running{answer}{_because(item.reason)}"
     )
+
+
+def _beside_failing_devices(expected: ChangeView, item: WorkloadView) -> ChangeStatus | None:
+    """Return the status of a daemon that works on some nodes, and whose change is not at fault on others."""
+    if item.spec.mode is not Mode.DAEMON or item.state is WorkloadState.PENDING or expected.change in _NEW:
+        return None
+    failing = _list_failing_devices(item)
+    known = {one.assignment_id for one in failing}
+    healthy = [one for one in _healthy(item) if one.assignment_id not in known]
+    if expected.change is Change.UPDATE:  # the cluster has judged every replica
+        known |= {one.assignment_id for one in healthy}
+        failing += (one for one in _live(item) if one.assignment_id not in known)
+    if not healthy or not failing or len(healthy) + len(failing) + item.succeeded < item.wanted:
+        return None
+    return ChangeStatus(f"{_where(item, healthy)}; {_describe_failing(failing)}", End.THROUGH)
 
 
 def _live(item: WorkloadView) -> list[AssignmentView]:

@@ -46,8 +46,8 @@ def workload_spec(request: SubmitRequest, workload_id: str, app: str = "") -> Wo
     """
     if faults := tuple(refusals(request)):
         raise invalid_request("; ".join(fault.detail for fault in faults), faults[0].hint)
-    if (request.together or request.names) and not app:
-        field = "together" if request.together else "names"
+    field = next((name for name in ("together", "names", "after") if getattr(request, name)), "")
+    if field and not app:
         raise invalid_request(
             f"{field} requires an app name, but the file does not set one",
             "add app: NAME at the top of the file",

@@ -106,7 +106,8 @@ def in_start_order(items: Iterable[_W], others: Iterable[_W] = ()) -> list[_W]:
     for spec in {item.spec.name: item.spec for item in (*others, *items)}.values():
         together = spec.together or Together()
         graph.add(("", spec.name), *((spec.app, name) for name in together.after))
-        for name in together.names:
+        graph.add(("", spec.name), *((spec.app, name) for name in spec.after or ()))
+        for name in together.names or (spec.own_name,):
             graph.add((spec.app, name), ("", spec.name))
     try:
         places = {key: place for place, key in enumerate(graph.static_order())}

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import enum
 import functools
+from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
@@ -113,6 +114,8 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         probation: Goes on if the newest version is rolled back.
         ipv4_version: The version that was deployed before 0.3.0, whose published ports stay closed to IPv6.
         restored: Set if a restore of the cluster brought the workload back: nodes may have later versions.
+        witnesses: The numbers of a daemon's replicas that worked until the running update replaced them.
+        latecomers: Those that worked too, and were replaced after an outage or a long wait.
     """
 
     revision: int = 0
@@ -148,6 +151,8 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     probation: Probation | None = None
     ipv4_version: int | None = None
     restored: Restored | None = None
+    witnesses: str = ""
+    latecomers: str = ""
 
     @property
     def active(self) -> bool:
@@ -173,7 +178,8 @@ class UpdateView(msgspec.Struct, frozen=True, gc=False):
     ``good`` is the version that a failure reverts to, ``failed`` the version that failed last, and ``reason``
     and ``cause`` say why. While the version waits for its window the update is paused: ``opens_ms`` is the
     end of the wait, and ``reason`` describes it. ``obstacle`` is what keeps an update from going on, and
-    ``why`` describes that.
+    ``why`` describes that. ``late`` has the replicas of a daemon that worked until they got the version,
+    and got it too late to fail it.
     """
 
     phase: Phase
@@ -188,6 +194,18 @@ class UpdateView(msgspec.Struct, frozen=True, gc=False):
     obstacle: Obstacle | None = None
     why: str = ""
     cause: Cause | UnsetType = UNSET
+    late: tuple[int, ...] | UnsetType = UNSET
+
+
+def describe_running(versions: Iterable[int], wanted: int) -> str:
+    """Return which versions really run, given those of the replicas and the one that came back."""
+    counts = Counter(versions)
+    if counts.keys() <= {wanted}:
+        return f"version {wanted} {'is still running' if counts else 'is not running either'}"
+    return ", ".join(
+        f"version {version} runs on {count} replica{'s' * (count > 1)}"
+        for version, count in sorted(counts.items())
+    )
 
 
 def format_numbers(numbers: Iterable[int]) -> str:
@@ -209,6 +227,12 @@ def read(text: str) -> tuple[int, ...]:
         first, _, last = span.partition("-")
         numbers.extend(range(int(first), int(last or first) + 1))
     return tuple(numbers)
+
+
+@functools.lru_cache(maxsize=256)
+def read_set(text: str) -> frozenset[int]:
+    """Return the numbers that :func:`format_numbers` wrote, for many tests of membership."""
+    return frozenset(read(text))
 
 
 def numbers_of(rollout: Rollout, replicas: int) -> Sequence[int]:
@@ -250,12 +274,21 @@ def untried(rollout: Rollout) -> Rollout:
     return msgspec.structs.replace(rollout, obstacle=None, why="", proven_ms=0, through=False)
 
 
+def keep_histories(rollout: Rollout, numbers: Collection[int]) -> Rollout:
+    """Return a rollout that knows only of some replicas whether they worked before their version."""
+    return msgspec.structs.replace(
+        rollout,
+        witnesses=format_numbers(read_set(rollout.witnesses).intersection(numbers)),
+        latecomers=format_numbers(read_set(rollout.latecomers).intersection(numbers)),
+    )
+
+
 def begun(rollout: Rollout, before: int, now_ms: int, *, canary: bool) -> Rollout:
     """Return the rollout of a new version, which replaces version ``before``."""
     is_good = rollout.through and rollout.failed != before
     settled = is_good or rollout.phase in {Phase.SETTLED, Phase.REVERTING}
     return msgspec.structs.replace(
-        untried(rollout),
+        untried(keep_histories(rollout, ()) if settled else rollout),
         phase=Phase.CANARY if canary else Phase.ROLLING,
         newest=rollout.newest + 1,
         # A version whose update never finished is no version to revert to.

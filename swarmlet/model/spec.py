@@ -714,17 +714,19 @@ class Together(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class StartOrder(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """The coordinator's additions to ``together`` for one assignment; they may change while it runs.
+    """What the coordinator adds to the start order of one assignment; it may change while that runs.
 
     Attributes:
         met: The names in ``after`` for which it need not wait.
         inherited: The services that its tasks wait for: a node forgets a task after its end.
         image_health: As in :class:`Together`.
+        daemons: The daemons of its node that it waits for, by their names in the cluster.
     """
 
     met: tuple[str, ...] = ()
     inherited: dict[str, Condition] = {}
     image_health: ImageHealth | None = None
+    daemons: dict[str, Condition] = {}
 
 
 class LogsPolicy(msgspec.Struct, frozen=True, gc=False):

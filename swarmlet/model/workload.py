@@ -27,6 +27,7 @@ from swarmlet.model.spec import (
     SET_BY_COORDINATOR,
     BackupPolicy,
     Called,
+    Condition,
     ContainerOptions,
     File,
     Folder,
@@ -207,6 +208,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         spread_by: Labels of nodes over whose values its replicas spread; by default the zone.
         guarded: Whether its published ports and domains have the default clients of ``model/admission.py``.
             Those of a workload that was stored without this field admit anyone.
+        after: The daemons of its application that each replica waits for on its own node, by their names.
     """
 
     name: Annotated[str, limits(max_length=63, flag="--name")] = ""
@@ -348,6 +350,7 @@ class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         | UnsetType
     ) = UNSET
     guarded: Annotated[bool | UnsetType, SET_BY_COORDINATOR] = UNSET
+    after: Annotated[dict[str, Condition], limits(max_length=64)] | UnsetType = UNSET
 
 
 class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
@@ -418,6 +421,7 @@ def for_node(spec: WorkloadSpec) -> WorkloadSpec:
         domains=UNSET,
         spread_by=UNSET,
         guarded=UNSET,
+        after=UNSET,
         privileges=UNSET,
         proxy=spec.proxy and Proxy(authority_root=spec.proxy.authority_root),
         restricted=UNSET,
@@ -443,10 +447,14 @@ def set_guard(workload: _Fields, *, is_guarded: bool = True) -> _Fields:
     return msgspec.structs.replace(workload, guarded=True if is_guarded and is_open else UNSET)
 
 
+def may_choose_privileges(workload: WorkloadFields) -> bool:
+    """Return whether a workload can have the engine's privileges: a container that is not strict."""
+    return workload.kind.needs_engine and workload.isolation is not Isolation.STRICT
+
+
 def name_privileges(spec: WorkloadFields) -> Privileges | UnsetType:
     """Return the ``privileges`` with which a request gets the ones that a stored workload has."""
-    has_choice = spec.kind.needs_engine and spec.isolation is not Isolation.STRICT
-    return spec.privileges or (Privileges.REDUCED if has_choice else UNSET)
+    return spec.privileges or (Privileges.REDUCED if may_choose_privileges(spec) else UNSET)
 
 
 def with_domains_of(workload: _Fields, other: WorkloadFields) -> _Fields:

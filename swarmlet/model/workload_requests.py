@@ -10,7 +10,6 @@ from swarmlet.model.interpreter import Interpreter
 from swarmlet.model.spec import (
     Called,
     File,
-    Isolation,
     Mode,
     Overlap,
     Packages,
@@ -27,6 +26,7 @@ from swarmlet.model.workload import (
     RestartPolicy,
     WorkloadFields,
     WorkloadSpec,
+    may_choose_privileges,
     secrets_in_variables,
     set_guard,
 )
@@ -91,6 +91,7 @@ class SubmitRequest(WorkloadFields, frozen=True, kw_only=True, omit_defaults=Tru
             "cloud_metadata": self.cloud_metadata or msgspec.UNSET,
             "privileges": Privileges.ENGINE if self._has_engine_privileges else msgspec.UNSET,
             "spread_by": self.spread_by or msgspec.UNSET,
+            "after": self.after or msgspec.UNSET,
             "outputs": self.outputs or msgspec.UNSET,
             "before": self.steps() or msgspec.UNSET,
             "lease_s": self.lease_s or msgspec.UNSET,
@@ -103,8 +104,7 @@ class SubmitRequest(WorkloadFields, frozen=True, kw_only=True, omit_defaults=Tru
 
     @property
     def _has_engine_privileges(self) -> bool:
-        is_reduced = self.privileges is Privileges.REDUCED or self.isolation is Isolation.STRICT
-        return self.kind.needs_engine and not is_reduced
+        return may_choose_privileges(self) and self.privileges is not Privileges.REDUCED
 
     def steps(self) -> tuple[Step, ...]:
         """Return the steps, each with a name, and with an image only if that is not the workload's."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from typing import Any
 
 from msgspec.structs import replace
@@ -11,6 +12,7 @@ from swarmlet.coordinator.scheduling.replica_steps import ImageKey, ImageNews, P
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.causes import Cause, CauseKind, Why
+from swarmlet.model.exits import Exits
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.rollout import Rollout, begun
@@ -41,6 +43,10 @@ class Fleet:
         self.registry: ImageNews | None = None
         #: Why new replicas do not start on a node, by its name.
         self.trouble: dict[str, Why] = {}
+        #: The versions that crash on a node, by its name.
+        self.broken: dict[str, Container[int]] = {}
+        #: The results of the fetches of single nodes, by uid.
+        self.fetches: dict[str, ImageNews] = {}
         #: Since when nodes that still count as ready are cut off, by uid.
         self.cut_ms: dict[str, int] = {}
         self.stopped: list[AssignmentRecord] = []
@@ -88,6 +94,7 @@ class Fleet:
             and not record.stop
             and self._is_on(record)
             and self.cluster.version(name, record.version).spec.command not in {CRASHES, SICK}
+            and not self._is_broken(record)
         )
 
     def run(self, seconds: int = 60) -> None:
@@ -112,7 +119,7 @@ class Fleet:
         self._wake_ms = {name: at for name, at in self._wake_ms.items() if name not in decided.decided}
         self._wake_ms.update(dict.fromkeys(decided.later, self.now_ms + (decided.wake_s or 0) * 1000))
         for key in decided.fetch:
-            news = self.registry or ImageNews(is_over=True)
+            news = self.fetches.get(key.node_uid) or self.registry or ImageNews(is_over=True)
             self.images[key] = news
             cluster.mark_dirty([key.workload_id])
         self._apply(decided)
@@ -124,6 +131,9 @@ class Fleet:
     def _is_on(self, record: AssignmentRecord) -> bool:
         return self.cluster.nodes[record.node_uid].state is NodeState.READY
 
+    def _is_broken(self, record: AssignmentRecord) -> bool:
+        return record.version in self.broken.get(self.cluster.nodes[record.node_uid].name, ())
+
     def _act(self, record: AssignmentRecord) -> None:
         spec = self.cluster.version(record.workload_id, record.version).spec
         trouble = self.trouble.get(self.cluster.nodes[record.node_uid].name)
@@ -133,11 +143,11 @@ class Fleet:
             self._report(record, State.PREPARING, reason=trouble.reason, cause=trouble.cause)
         elif record.state is not State.RUNNING:
             self._report(record, State.RUNNING, healthy_ms=None if spec.command == SICK else self.now_ms)
-        elif spec.command == CRASHES:
+        elif spec.command == CRASHES or self._is_broken(record):
             again = Why("exit code 1; starts again in 1 s", Cause(CauseKind.EXITED, retry_s=1))
-            self._report(
-                record, State.PREPARING, restarts=record.restarts + 1, exit_code=1, **again._asdict()
-            )
+            ended = {"restarts": record.restarts + 1, "exit_code": 1, **again._asdict()}
+            exits = Exits(record.restarts + 1, self.now_ms, 1000) if self._is_broken(record) else None
+            self._report(record, State.PREPARING, exits=exits, **ended)
         elif spec.command == SICK and spec.health and self.now_ms - record.state_since_ms > 60_000:
             sick = "health check failed 3 times: GET / answered 500"
             self._report(record, State.RUNNING, reason=sick, cause=Cause(CauseKind.CHECK_FAILED))

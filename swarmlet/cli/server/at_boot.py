@@ -91,7 +91,8 @@ def install(args: argparse.Namespace, render: Renderer, steps: Steps) -> int:
         try:
             render.say(sudo_login.log_in(caller, start.cluster, Api(socket_of(directory))))
         except SwarmletError as failure:
-            step = "; resume that user, and then repeat this command" * (failure.code == Code.USER_SUSPENDED)
+            is_suspended = failure.code == Code.USER_SUSPENDED
+            step = "; resume that user, and then repeat this command" if is_suspended else ""
             render.warn(
                 f"commands need sudo, because logging in {caller.pw_name} failed: {failure.what}{step}"
             )

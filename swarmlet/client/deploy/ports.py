@@ -72,7 +72,7 @@ def not_open(api: Api, item: WorkloadView, reporter: Reporter, *, is_new: bool) 
             port.publish and not port.visitors and not is_loopback(port.address or "")
             for port in item.spec.ports
         )
-        clients = ", where anyone who reaches the node can connect" * is_open
+        clients = ", where anyone who reaches the node can connect" if is_open else ""
         reporter.say(f"{item.name} is also published on its nodes: {on_nodes(item.network)}{clients}")
     if item.unserved:
         return error(Code.PORT_NOT_OPEN, workload=item.name, ports=closed_ports(item.unserved))

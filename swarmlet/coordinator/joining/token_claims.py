@@ -84,7 +84,8 @@ def build_claims(request: MintRequest, mint: Mint) -> Claims:
     node_classes = _parse_all(request.node_classes, _node_class, problems)
     words = _parse_all(request.allow, permission, problems)
     allow = _list_claimed(words)
-    problems += [f"allow (--allow) has both docker and {NO_DOCKER}"] * ({"docker", NO_DOCKER} <= {*words})
+    if {"docker", NO_DOCKER} <= {*words}:
+        problems.append(f"allow (--allow) has both docker and {NO_DOCKER}")
     cidrs = _parse_all(request.cidrs, _cidr, problems)
     endpoints = _parse_all(request.endpoints or mint.endpoints[:MOST_ENDPOINTS], _endpoint, problems)
     problems += _value_problems(request, mint.now_s) + _ephemeral_problems(request)

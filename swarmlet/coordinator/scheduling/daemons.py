@@ -14,16 +14,17 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.feasibility.facts import Demand, NodeFacts, Usage, at_best, demand_of
+from swarmlet.coordinator.feasibility.facts import Demand, Usage, demand_of
 from swarmlet.coordinator.feasibility.filters import NodeRefusal, barred, crowded, unmet
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.daemon_homes import find_replica, would_fit
 from swarmlet.coordinator.state.lost_volumes import loss_on, misses_volume, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.causes import names_error
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
-from swarmlet.model.rollout import Phase, Rollout, format_numbers
+from swarmlet.model.rollout import Phase, Rollout, format_numbers, keep_histories
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import LOST
@@ -84,7 +85,7 @@ def plan_daemon(
     homeless: dict[int, str] = {}
     unplaced: dict[str, str] = {}
     for uid in sorted(nodes):
-        node, current = cluster.nodes.get(uid), _assignment_of(cluster, workload, uid)
+        node, current = cluster.nodes.get(uid), find_replica(cluster, workload, uid)
         if node is None or node.state in PAST:
             gone.append(current)
         elif unwanted(_own_demand(cluster, workload, current) or demand, node):
@@ -98,7 +99,7 @@ def plan_daemon(
                 continue
             if current is not None:
                 homeless[current.replica] = f"{node.name}: {refusal.reason}"
-            if _would_fit(cluster, demand, node):
+            if would_fit(cluster, demand, node):
                 reasons.append(f"{node.name}: {refusal.reason}")
                 if current is None and node.state in _EXPECTED:
                     unplaced[uid] = reasons[-1]
@@ -133,7 +134,7 @@ def why_left_out(cluster: ClusterState, workload: WorkloadRecord) -> str:
     """Return why nodes have no replica of a daemon workload, the commonest reason first; else nothing."""
     demand, names = demand_of(workload.spec), defaultdict[str, list[str]](list)
     members = (node for node in cluster.nodes.values() if node.state not in PAST)
-    without = (node for node in members if _assignment_of(cluster, workload, node.node_uid) is None)
+    without = (node for node in members if find_replica(cluster, workload, node.node_uid) is None)
     for node in islice(without, _MOST_ASKED):
         if refusal := unmet(demand.constraints, node) or _refusal(cluster, demand, node, Usage()):
             names[refusal.reason].append(node.name)
@@ -155,6 +156,7 @@ def _own_demand(
 
 
 def _renumbered(rollout: Rollout, numbers: set[int]) -> Rollout:
+    rollout = keep_histories(rollout, numbers)  # a free number goes to another node
     return replace(rollout, numbers=format_numbers(numbers), revision=rollout.revision + 1)
 
 
@@ -167,22 +169,6 @@ def _free_numbers(cluster: ClusterState, workload: WorkloadRecord) -> Iterator[i
     latest = cluster.latest(workload.workload_id)
     busy = {number for number, record in latest.items() if is_live(record)} | set(workload.numbers)
     return (number for number in count() if number not in busy)
-
-
-def _assignment_of(cluster: ClusterState, workload: WorkloadRecord, node_uid: str) -> AssignmentRecord | None:
-    """Return the replica that belongs to a node, whether it runs or not."""
-    latest = cluster.latest(workload.workload_id)
-    return next(
-        (
-            record
-            for records in (cluster.live_on(node_uid), cluster.ended_on(node_uid))
-            for record in records
-            if latest.get(record.replica) is record
-            and record.workload_id == workload.workload_id
-            and record.replica in workload.numbers
-        ),
-        None,
-    )
 
 
 def _may_start(home: AssignmentRecord | None, version: int) -> bool:
@@ -204,21 +190,11 @@ def unwanted(demand: Demand, node: NodeRecord) -> bool:
 
 def _refusal(cluster: ClusterState, demand: Demand, node: NodeRecord, usage: Usage) -> NodeRefusal | None:
     """Return why a node cannot run a replica now."""
-    facts = _facts(cluster, node)
-    if facts is None:
-        return NodeRefusal("state", "the node is not a member of the cluster")
-    return barred(demand, facts) or crowded(demand, facts, usage)
-
-
-def _would_fit(cluster: ClusterState, demand: Demand, node: NodeRecord) -> bool:
-    """Return whether a node accepts a replica once the node is ready, healthy and idle."""
-    facts = _facts(cluster, node)
-    return facts is not None and barred(demand, at_best(facts)) is None
-
-
-def _facts(cluster: ClusterState, node: NodeRecord) -> NodeFacts | None:
     member = cluster.groups.find(node.node_uid)
-    return None if member is None else member[1].facts
+    if member is None:
+        return NodeRefusal("state", "the node is not a member of the cluster")
+    facts = member[1].facts
+    return barred(demand, facts) or crowded(demand, facts, usage)
 
 
 def combined_reason(reasons: list[str]) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any
 
 from swarmlet.coordinator.feasibility.facts import Demand, Usage, demand_of
@@ -20,6 +20,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.replica_steps import ImageKey, PlanContext
 from swarmlet.coordinator.scheduling.sidecars import follows_update, latest_sidecars
 from swarmlet.coordinator.scheduling.updates.application_order import is_untouched
+from swarmlet.coordinator.scheduling.updates.local_needs import find_needs
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import Now, Successor
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -68,6 +69,7 @@ class Successors:
             sidecars=latest_sidecars(cluster, workload),
             listening=cluster.listening,
             silent_ms=self.context.silent_ms,
+            needs_on=partial(find_needs, cluster, spec, self.context.now_ms) if spec.after else None,
         )
 
     def spec_of(self, record: AssignmentRecord) -> WorkloadSpec:
@@ -142,7 +144,20 @@ class _Room:
 
     def instead(self, record: AssignmentRecord) -> Successor:
         successor = self._node_for(record)
-        return successor if successor.obstacle else self._with_image(successor.node_uid)
+        if successor.obstacle or self._goes_back_at_once(record):
+            return successor
+        return self._with_image(successor.node_uid)
+
+    def _goes_back_at_once(self, record: AssignmentRecord) -> bool:
+        """Return whether a rollback stops a copy without asking its node for the earlier image.
+
+        A node that was away may lack that image, and so may a device that joined with the failed version.
+        """
+        workload = self._workload
+        if workload.rollout.phase is not Phase.REVERTING or record.version < workload.version:
+            return False
+        works = is_well(record, self._successors.spec_of(record), self._cluster.nodes.get(record.node_uid))
+        return workload.spec.mode is not Mode.DAEMON or not works
 
     def reserve(self, record: AssignmentRecord, node_uid: str) -> None:
         self._successors.reserve(self._workload, record, node_uid)
@@ -223,8 +238,7 @@ class _Room:
     def _with_image(self, node_uid: str) -> Successor:
         """Return a successor on a node, which waits for all new images of its application."""
         workload = self._workload
-        can_tell = workload.spec.kind.needs_engine and self._cluster.has_said_hello(node_uid)
-        if not can_tell or workload.rollout.phase is Phase.REVERTING:
+        if not (workload.spec.kind.needs_engine and self._cluster.has_said_hello(node_uid)):
             return Successor(node_uid)
         own = self._image_of(workload, node_uid)
         members = members_of(self._cluster, workload.spec.app) if workload.spec.together else ()

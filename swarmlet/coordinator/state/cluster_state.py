@@ -383,6 +383,8 @@ class ClusterState:
     def _may_hold_up_update(self, record: AssignmentRecord) -> bool:
         """Return whether other workloads may wait for a replica, or go back if it fails."""
         workload = self.workloads.get(record.workload_id)
+        if record.workload_id in self.daemons and any(self.workloads[key].spec.after for key in self.rolling):
+            return True
         if workload is None or not workload.may_be_rolled_back:
             return False
         return bool(self.rolling and workload.spec.together) or record.restarts > 0 or not is_live(record)

@@ -6,7 +6,7 @@ Nothing of it is stored: nodes report it again to each coordinator.
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_address
 from itertools import islice
 from typing import Final
@@ -14,17 +14,18 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.daemon_homes import belongs_on
 from swarmlet.coordinator.state.domains import DASHBOARD, DASHBOARD_ROUTE, stopped_claimants
 from swarmlet.coordinator.state.names import has_failed, is_over
 from swarmlet.coordinator.state.proxy_status import ProxyStatus
 from swarmlet.coordinator.state.service_directory import ServiceDirectory, acting_scopes, app_of
-from swarmlet.coordinator.state.targets import Backend, Target, serves
+from swarmlet.coordinator.state.targets import Backend, Target, TargetKind, serves
 from swarmlet.coordinator.store.results import Result
 from swarmlet.link import network_messages as net
 from swarmlet.model.address import ANY_IPV4, Address, is_ip, is_loopback
 from swarmlet.model.membership import ONLINE, PAST
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.spec import Port
+from swarmlet.model.spec import Mode, Port
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.text import printable
 from swarmlet.model.workload import MOST_PORTS
@@ -239,6 +240,7 @@ class NetworkState:
                     if target.service not in backends:
                         backends[target.service] = self._backends(target, node_uid)
                     table[key] = _route(app, target, backends[target.service])
+        table |= self._list_local_routes(node_uid, running)
         if self.serves_dashboard(node_uid):
             table[f"{net.PROXY_APP}/{DASHBOARD}"] = DASHBOARD_ROUTE
         if running and opens_ports(self._cluster, node_uid):
@@ -250,6 +252,25 @@ class NetworkState:
             else:
                 self._neighbours[node_uid].remove(other)
         return table
+
+    def _list_local_routes(self, node_uid: str, running: Iterable[WorkloadRecord]) -> dict[str, net.Route]:
+        """Return the routes that never leave a node, by key: those between the daemons of one app."""
+        routes = (
+            _route(row.spec.app, target, (net.Backend(target.row.workload_id),))
+            for row in running
+            if row.spec.mode is Mode.DAEMON and not row.spec.pod
+            for target in self.directory.found_by(row).values()
+            if self._is_local_sibling(row, target, node_uid)
+        )
+        return {f"{route.app}/{route.service}": route for route in routes}
+
+    def _is_local_sibling(self, caller: WorkloadRecord, target: Target, node_uid: str) -> bool:
+        """Return whether a target is another daemon of a caller's app, and belongs on the caller's node."""
+        is_sibling = target.kind is TargetKind.WORKLOAD and target.row.spec.app == caller.spec.app
+        if not is_sibling or target.row.workload_id == caller.workload_id:
+            return False
+        # The directory keeps a record for as long as its names are the same, also with other replicas.
+        return belongs_on(self._cluster, self._cluster.workloads[target.row.workload_id], node_uid)
 
     def _backends(self, target: Target, node_uid: str) -> tuple[net.Backend, ...]:
         def is_elsewhere(backend: Backend) -> bool:

@@ -31,7 +31,7 @@ from swarmlet.model.coordinators import NO_ROOM
 from swarmlet.model.health import Health
 from swarmlet.model.membership import ONLINE, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, VersionRecord, WorkloadRecord
-from swarmlet.model.rollout import Phase, UpdateView
+from swarmlet.model.rollout import Phase, UpdateView, read
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import AssignmentView, PlacementView, WorkloadView
@@ -192,6 +192,7 @@ def update_view(cluster: ClusterState, workload: WorkloadRecord) -> UpdateView |
         obstacle=rollout.obstacle if rollout.active else None,
         why=rollout.why if rollout.active else "",
         cause=cause_of(rollout) if rollout.failed else UNSET,
+        late=read(rollout.latecomers) or UNSET,
     )
 
 

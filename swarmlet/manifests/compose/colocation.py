@@ -9,6 +9,7 @@ from typing import Final
 
 from swarmlet.manifests.compose.built_values import build_value
 from swarmlet.manifests.compose.differences import Difference
+from swarmlet.manifests.compose.global_services import is_global
 from swarmlet.manifests.compose.network_plan import (
     drop_aliases,
     find_clashes,
@@ -91,22 +92,22 @@ def connected(
     faults += (
         workloads[name].fault(_TOO_MANY_NAMES.format(len(known[name]), MOST_LOCAL_NAMES))
         for name in workloads
-        if len(known[name]) > MOST_LOCAL_NAMES and not _is_daemon(workloads[name])
+        if len(known[name]) > MOST_LOCAL_NAMES and not is_global(workloads[name])
     )
     faults += _unreachable(services)
     _follow_links(services, workloads)
     members = _list_members(services)
     lost = next((service.lost for service in services.values()), [])
     # A service that reaches no other app stays out of the network to them, where it could forge an address.
-    is_apart = bool(list_partly_shared(members)) and not any(map(_is_daemon, workloads.values()))
+    is_apart = bool(list_partly_shared(members)) and not any(map(is_global, workloads.values()))
     planned = plan_networks(members, lost, always=is_apart)
     faults += find_clashes(members, workloads)
-    if any(_is_daemon(workloads[name]) for name in planned):
+    if any(is_global(workloads[name]) for name in planned):
         lost.append(_lose_networks(planned))
         planned = {}
     return {
         name: workload
-        if _is_daemon(workload)
+        if is_global(workload)
         else _placed(workload, (name, *names[name]), services[name], planned.get(name, []))
         for name, workload in workloads.items()
     }
@@ -153,13 +154,9 @@ def _follow_links(services: Mapping[str, Service], workloads: Mapping[str, Value
     """Let services start after those of their ``links``, unless they would wait for ever."""
     for name, service in services.items():
         for other, place in service.links.items():
-            is_there = other in workloads and not _is_daemon(workloads[other])
+            is_there = other in workloads and not is_global(workloads[other])
             if is_there and other not in (name, *service.after) and name not in _needed_by(other, services):
                 service.after[other] = service.restart_with[other] = place._replace(content="started")
-
-
-def _is_daemon(workload: Value) -> bool:
-    return text_of(parts_of(workload).get("mode")) == "daemon"
 
 
 def _share_network(

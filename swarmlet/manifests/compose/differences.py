@@ -294,6 +294,18 @@ class Difference(enum.Enum):
     SPREAD_VPN = _CHANGES, "network_mode", "of another service, with x-together: false", _NOT + (
         "services on different nodes cannot share a network"
     )
+    GLOBAL_VPN = _CHANGES, "network_mode", "of another service, if one has mode: global", _NOT + (
+        "a service on every node has a network of its own"
+    )
+    GLOBAL_WAIT = _FAILS, "depends_on", "of a global service, on the health of one that is not", (
+        "is not waited for: a service with  mode: global  waits only for other global services on its node"
+    )
+    GLOBAL_JOB = _CHANGES, "depends_on", "of a global service, on a job", _NOT + (
+        "a service with  mode: global  waits only for other global services on its node"
+    )
+    GLOBAL_RESTART = _HARMLESS, "depends_on", "with restart, on a global service", (
+        "does not restart this service when the global one is updated or restarted"
+    )
     LAN = _CHANGES, "networks.driver", "other than bridge or overlay", (
         _NOT + "services do not get their own address in your LAN; publish their ports instead"
     )

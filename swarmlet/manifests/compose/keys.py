@@ -101,18 +101,23 @@ def _unknown_keys(root: Value) -> Iterator[tuple[str, str, Value]]:
         yield from _judged(service, _SERVICE)
         for place, names in _INSIDE.items():
             yield from (key for inner in _find_maps(service, place) for key in _judged(inner, names))
-    for place, names in _LOOKED_UP.items():
-        yield from (key for inner in _find_maps(root, place) for key in _judged(inner, names))
+    for place in _LOOKED_UP:
+        yield from _list_unknown(root, place)
+
+
+def _list_unknown(root: Value, place: str) -> Iterator[tuple[str, str, Value]]:
+    """Yield the unknown keys at a place of ``_LOOKED_UP``, each with the known ones and its value."""
+    return (key for inner in _find_maps(root, place) for key in _judged(inner, _LOOKED_UP[place]))
 
 
 def list_unread(root: Value) -> Iterator[Loss]:
     """Yield a notice for each key that no reader would look at, with its word for ``--without``."""
     if jobs := parts_of(root).get("jobs"):
         yield Difference.UNKNOWN.at(jobs, key="jobs")
-    for place, names in _LOOKED_UP.items():
+    for place in _LOOKED_UP:
         word = place.removeprefix("services.*.").partition(".")[0]
-        unknown = (key for inner in _find_maps(root, place) for key in _judged(inner, names))
-        yield from (Difference.UNKNOWN.at(value, key=word) for _, _, value in islice(unknown, MOST_FAULTS))
+        unknown = islice(_list_unknown(root, place), MOST_FAULTS)
+        yield from (Difference.UNKNOWN.at(value, key=word) for _, _, value in unknown)
 
 
 def _find_maps(value: Value, place: str) -> list[Value]:

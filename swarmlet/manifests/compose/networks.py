@@ -93,12 +93,13 @@ def unkept(service: Mapping[str, Value], networks: Sequence[Value | None]) -> It
     for entry in parts_of(service.get("networks")).values():
         for value in filter(None, map(parts_of(entry).get, (*Difference.ADDRESS.keys, "mac_address"))):
             yield Difference.ADDRESS.at(value)
-    for parts in map(parts_of, networks):
+    for network in networks:
+        parts = parts_of(network)
         options = {**parts_of(parts.get("driver_opts")), **parts}
         for name, value in options.items():
             if _UNUSUAL.get(name.rpartition(".")[2]) == text_of(value).lower():
                 yield Difference.NETWORK_OPTION.at(value, key="networks")
         if text_of(parts.get("driver")) not in {"", "bridge", "overlay"}:
             yield Difference.LAN.at(parts["driver"], key="networks")
-        elif "external" in parts and truth_of(parts["external"]) is not False:
+        elif is_external(network):
             yield Difference.EXTERNAL.at(parts["external"])

@@ -18,9 +18,7 @@ _GPU_COUNT: Final = (
     "nodes have different numbers of GPUs: specify how many each replica needs, such as  count: 1"
 )
 #: Keys in ``deploy`` that change nothing here: Swarm's network, its pace, and what it sets aside.
-_SILENT_DEPLOY: Final = frozenset({
-    "delay", "endpoint_mode", "labels", "max_failure_ratio", "rollback_config", "window",
-})  # fmt: skip
+_SILENT_DEPLOY: Final = frozenset({"delay", "endpoint_mode", "labels", "rollback_config", "window"})
 #: A delay between two starts up to which the growing pauses here do the same.
 _SHORT_DELAY_S: Final = 10
 _RESTARTS: Final = {

@@ -18,6 +18,7 @@ from swarmlet.manifests.compose.differences import Difference
 from swarmlet.manifests.compose.domains.containers import containers_of, replaceable
 from swarmlet.manifests.compose.domains.translation import explicit_domains, implied_domains, with_explicit
 from swarmlet.manifests.compose.fields import Ask, ProjectContext
+from swarmlet.manifests.compose.global_services import detach_daemons, order_after_daemons, refuse_one_node
 from swarmlet.manifests.compose.host_access import KEYS
 from swarmlet.manifests.compose.interpolation import Missing, fill
 from swarmlet.manifests.compose.keys import list_unread, misspelt
@@ -158,10 +159,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     lost += left_out
     free_ports = {name: service.free_ports for name, service in readers.items()}
     workloads = with_free_ports(workloads, free_ports, lambda: taken(text_of(app)), lost)
-    if is_spread(top, lost):
-        lost += unordered(readers)
-    else:
-        workloads = connected(workloads, readers, faults)
+    workloads = _relate_services(top, workloads, readers, context)
     public = {
         name: fill(value, variables, missing, budget)
         for name, service in running.items()
@@ -262,6 +260,22 @@ def _same_names(workloads: Mapping[str, Value]) -> Iterator[Fault]:
         if node_name in paths:
             yield workload.fault(f"this service would get the same name as {paths[node_name]}: {node_name}")
         paths[node_name] = workload.path
+
+
+def _relate_services(
+    top: Mapping[str, Value],
+    workloads: Mapping[str, Value],
+    readers: Mapping[str, Service],
+    context: ProjectContext,
+) -> dict[str, Value]:
+    """Return workloads with as much of their order and their networks as their placement allows."""
+    ordered = order_after_daemons(workloads, readers, context.lost)
+    context.faults.extend(refuse_one_node(top, ordered))
+    if is_spread(top, context.lost):
+        context.lost.extend(unordered(readers))
+        return ordered
+    context.lost.extend(detach_daemons(ordered, readers))
+    return connected(ordered, readers, context.faults)
 
 
 def grouped(notices: Iterable[Loss]) -> Iterator[Loss]:

@@ -28,6 +28,7 @@ from swarmlet.manifests.budget import (
     TooLargeError,
 )
 from swarmlet.manifests.deploy_file import backups
+from swarmlet.manifests.deploy_file.daemon_order import find_order_faults
 from swarmlet.manifests.deploy_file.domains import with_domains
 from swarmlet.manifests.document import Fault, Value, spend_on
 from swarmlet.manifests.domains import with_domain_ports
@@ -136,6 +137,8 @@ def parse_workloads(root: Value) -> tuple[FileRequests, list[Fault]]:
         for fault in sharing_faults(requests, app):
             place = _at(workloads.content[fault.workload], ("volumes", fault.position))
             faults.append(place.fault(fault.detail))
+        for name, awaited, detail in find_order_faults(requests):
+            faults.append(_at(entries[name], ("after", awaited)).fault(detail))
     faults.extend(_published_twice(requests, workloads.content))
     for name, field, detail in backups.disagreements(requests if app else ()):
         faults.append(_at(entries[name], ("backup", field)).fault(detail))

@@ -453,8 +453,8 @@ def _end_run(replica: Replica, now: Now, ending: Ending, *, exit_code: int | Non
 
 
 def _restart_due(replica: Replica, _event: ev.RestartDue, now: Now) -> Step:
-    together = replica.assignment.spec.together
-    if together and together.after and not _is_scheduled(replica):
+    together, order = replica.assignment.spec.together, replica.assignment.order
+    if ((together and together.after) or (order and order.daemons)) and not _is_scheduled(replica):
         return replace(replica, phase=Phase.WAITING), ()
     return transitions.prepare(replica, now)
 

@@ -18,6 +18,8 @@ from swarmlet.workloads.lifecycle.replica import Key, Phase, Replica
 
 #: Quick ends in a row after which a replica counts as started in its pauses too.
 _CRASHES = 2
+#: Stands for the application of a workload that is looked up by its name in the cluster; no app is so named.
+_IN_CLUSTER = "/"
 
 
 class Order:
@@ -35,6 +37,7 @@ class Order:
         by_name = defaultdict(list)
         for replica in self._replicas:
             spec = replica.assignment.spec
+            by_name[_IN_CLUSTER, spec.name].append(replica)
             for name in spec.together.names if spec.together else ():
                 by_name[spec.app, name].append(replica)
         return by_name
@@ -42,7 +45,8 @@ class Order:
     def _named(self, replica: Replica, name: str) -> list[Replica]:
         """Return the replicas that ``replica`` knows by a name; a sidecar knows one of its main workload."""
         spec, number = replica.assignment.spec, replica.assignment.replica
-        others = self._by_name.get((spec.app, name), ())
+        is_daemon = replica.assignment.order and name in replica.assignment.order.daemons
+        others = self._by_name.get((_IN_CLUSTER if is_daemon else spec.app, name), ())
         return [other for other in others if name != spec.sidecar_of or other.assignment.replica == number]
 
     def why_waiting(self, replica: Replica) -> Hold | None:
@@ -85,7 +89,7 @@ class Order:
 
 def _conditions(replica: Replica) -> Mapping[str, Condition]:
     together, order = replica.assignment.spec.together, replica.assignment.order
-    return (together.after if together else {}) | (order.inherited if order else {})
+    return (together.after if together else {}) | (order.inherited | order.daemons if order else {})
 
 
 def _is_live(replica: Replica) -> bool:

@@ -81,7 +81,7 @@ def lost(replica: Replica) -> Replica:
     The cluster may have a report that it runs although the journal has none. Restarts are on disk before they
     are reported, so one more restart is more than was ever reported. The recovery raised the attempt once.
     """
-    awaits_turn = replica.state is AssignmentState.ASSIGNED and replica.assignment.spec.together
+    awaits_turn = replica.state is AssignmentState.ASSIGNED and _has_turn(replica)
     has_begun = replica.attempt > 1 and not awaits_turn
     return replace(
         replica, phase=Phase.WAITING, suspended=False, restarts=replica.restarts + int(has_begun), step=0
@@ -145,10 +145,15 @@ def terminate(replica: Replica, now: Now) -> Step:
     stopping, actions = observed(
         replace(replica, phase=Phase.STOPPING), now, AssignmentState.STOPPING, reason, cause
     )
-    if replica.ending and replica.assignment.spec.together and not replica.suspended:
+    if replica.ending and _has_turn(replica) and not replica.suspended:
         return replace(stopping, outlasts=True), actions
     after, signals = signal(stopping)
     return after, (*signals, *actions)
+
+
+def _has_turn(replica: Replica) -> bool:
+    """Return whether a replica starts and stops in the order of its application."""
+    return bool(replica.assignment.spec.together or replica.assignment.order)
 
 
 def signal(replica: Replica) -> Step:

@@ -21,6 +21,7 @@ from swarmlet.model.membership import NodeState
 from swarmlet.model.names import to_node_name
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
 from swarmlet.model.rollout import Phase
+from swarmlet.model.spec import Mode
 from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.versions import RollbackRequest
 from swarmlet.model.views import WorkloadView
@@ -214,8 +215,10 @@ def _status(item: WorkloadView) -> str:
     progress = f"{update.updated} of {update.wanted} replicas have version {update.version}"
     since = f"since {instant(update.since_ms)}"
     failed = "" if update.failed is None else f"; {why_taken_back(item.name, update)}"
+    is_partial = item.spec.mode is Mode.DAEMON and update.updated < update.wanted
+    lacking = f", but only on {update.updated} of {update.wanted} nodes: {item.reason}" if is_partial else ""
     words = {
-        Phase.SETTLED: f"{item.name} runs version {update.version} {since}",
+        Phase.SETTLED: f"{item.name} runs version {update.version} {since}{lacking}",
         Phase.CANARY: (
             f"{item.name} is testing version {update.version} on canary replicas: {progress}, {since}"
         ),

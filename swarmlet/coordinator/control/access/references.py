@@ -72,6 +72,7 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
         "name": Class.OWN_NAME,
         "service": Class.NEIGHBOUR,
         "names": Class.NEIGHBOUR,
+        "after": Class.NEIGHBOUR,
         "image": Class.IMAGE,
         "constraints": Class.CONSTRAINT,
         "devices": Class.LENT,

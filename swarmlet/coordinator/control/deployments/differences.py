@@ -265,6 +265,7 @@ def _backup(before: WorkloadSpec, after: WorkloadSpec) -> str:
 
 
 _DESCRIBE: Final = {
+    "after": lambda _, after: f"starts after {_few([*(after.after or ())]) or 'no daemon'} from now on",
     "backup": _backup,
     "domains": _domains,
     "guarded": _guarded,

@@ -25,8 +25,8 @@ from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind, Why, cause_of
 from swarmlet.model.names import few
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.rollout import PROBATION_MS, Phase
-from swarmlet.model.spec import Condition
+from swarmlet.model.rollout import PROBATION_MS, Phase, read_set
+from swarmlet.model.spec import Condition, Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import OnFailure
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself, keeps_running, pinned_image
@@ -174,6 +174,8 @@ def _early_end(cluster: ClusterState, row: WorkloadRecord, observe: Observe) -> 
     earlier = [record for record in records if record.version == row.rollout.previous]
     is_usual = any(one.restarts >= failures.MOST_RESTARTS or one.state in ENDED_ITSELF for one in earlier)
     new = [record for record in records if record.version == row.version]
+    if row.spec.mode is Mode.DAEMON:
+        new = [record for record in new if record.replica in read_set(row.rollout.witnesses)]
     if 2 * sum(bool(one.restarts) or one.state in ENDED_ITSELF for one in new) < min(row.wanted, len(new)):
         return None
     for record in new:

@@ -1,11 +1,13 @@
 """Decides whether a new version, or the new copy of a replica that moves, has failed. Pure.
 
 A version fails only for what it did itself. Its replicas are judged while their nodes are connected and able
-to run them, and each reason names the replica and its node.
+to run them, and each reason names the replica and its node. Of a daemon only the replicas are judged that
+worked before (``devices.py``).
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from typing import Final
 
@@ -14,9 +16,10 @@ from msgspec.structs import replace
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import Copy, Now, copies_of
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.errors import Code
-from swarmlet.model.causes import Cause, CauseKind, Why, cause_of, without_retry
+from swarmlet.model.causes import CRASHES, Cause, CauseKind, Why, cause_of, without_retry
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.rollout import read_set
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 
@@ -35,6 +38,7 @@ _OF_THE_NODE: Final = {
 
 def failure(workload: WorkloadRecord, copies: list[Copy], observed: Now) -> Why | None:
     """Return why the wanted version fails; ``None`` while it may succeed."""
+    copies = _list_judged(workload, copies, observed.now_ms)
     if fault := _first_fault(workload, copies, observed, workload.version):
         return fault
     for copy, end_ms in deadlines(workload, copies):
@@ -42,6 +46,43 @@ def failure(workload: WorkloadRecord, copies: list[Copy], observed: Now) -> Why 
             reason = f"no replica made progress in {_patience_s(workload):g} s; {unhealthy_reason(copy)}"
             return Why(reason, _cause(copy))
     return None
+
+
+def _list_judged(workload: WorkloadRecord, copies: list[Copy], now_ms: int) -> list[Copy]:
+    """Return the copies whose failure is their version's: of a daemon its witnesses, unless all fail."""
+    if workload.spec.mode is not Mode.DAEMON:
+        return copies
+    fails_everywhere = not workload.rollout.proven_ms and all(
+        copy.record and copy.record.version == workload.version and is_hopeless(workload, copy, now_ms)
+        for copy in copies
+    )
+    witnesses = read_set(workload.rollout.witnesses)
+    return copies if fails_everywhere else [copy for copy in copies if copy.number in witnesses]
+
+
+def is_failing(record: AssignmentRecord, now_ms: int) -> bool:
+    """Return whether a replica has failed, cannot start, keeps exiting or fails its health check."""
+    kind = cause_of(record).kind
+    return (
+        record.state is AssignmentState.FAILED
+        or kind in {CauseKind.ERROR, CauseKind.CHECK_FAILED, CauseKind.UNSEEN}
+        or (kind in CRASHES and record.restarts >= MOST_RESTARTS)
+        or bool(record.exits and record.exits.is_loop(now_ms))
+    )
+
+
+def is_hopeless(workload: WorkloadRecord, copy: Copy, now_ms: int) -> bool:
+    """Return whether a new copy is failing, or has not become healthy in the time that it had."""
+    if copy.record is None:
+        return False
+    return is_failing(copy.record, now_ms) or (not copy.well and now_ms > find_overdue_ms(workload, copy))
+
+
+def find_overdue_ms(workload: WorkloadRecord, copy: Copy) -> float:
+    """Return by when a new copy should be healthy, whatever others do meanwhile, in Unix milliseconds."""
+    if copy.record is None or copy.node is None:
+        return math.inf
+    return max(copy.record.created_ms, copy.node.state_since_ms) + _patience_s(workload) * 1000
 
 
 def _cause(copy: Copy) -> Cause:
@@ -59,10 +100,10 @@ def deadlines(workload: WorkloadRecord, copies: list[Copy]) -> Iterator[tuple[Co
             continue
         if not is_live(record) or record.stop or is_proven(workload, copy):
             continue
-        if hindrance(workload, copy) or _awaits_image(workload, record):
+        if hindrance(workload, copy) or _awaits_image(workload, record) or copy.needs.ready_ms is None:
             continue
         began_ms = record.state_since_ms if record.state is AssignmentState.RUNNING else record.created_ms
-        start_ms = max(workload.rollout.since_ms, node.state_since_ms, began_ms)
+        start_ms = max(workload.rollout.since_ms, node.state_since_ms, began_ms, copy.needs.ready_ms)
         yield copy, start_ms + _patience_s(workload) * 1000
 
 
@@ -88,6 +129,8 @@ def hindrance(workload: WorkloadRecord, copy: Copy) -> str:
     record = copy.record
     if record is None or not is_live(record) or record.stop:
         return ""
+    if copy.needs.trouble and not copy.well:
+        return f"{copy.name}: {copy.needs.trouble}"
     if record.state is AssignmentState.RUNNING:
         return unhealthy_reason(copy) if cause_of(record).code == Code.ENGINE_MISSING else ""
     # Where the old copy has ended, its version is the way out of a registry that does not answer.
@@ -114,7 +157,8 @@ def unhealthy_reason(copy: Copy) -> str:
 
 def fault_of(workload: WorkloadRecord, observed: Now, version: int) -> Why | None:
     """Return why a replica of a version fails; ``None`` while all may become healthy."""
-    return _first_fault(workload, copies_of(workload, observed), observed, version)
+    copies = _list_judged(workload, copies_of(workload, observed), observed.now_ms)
+    return _first_fault(workload, copies, observed, version)
 
 
 def runs_nothing(workload: WorkloadRecord, observed: Now) -> bool:
@@ -159,9 +203,11 @@ def _fault(workload: WorkloadRecord, copy: Copy, observed: Now) -> Why | None:
 
 def _is_its_own_doing(workload: WorkloadRecord, copy: Copy, record: AssignmentRecord, observed: Now) -> bool:
     """Return whether a copy came into its state while its node, and what it depends on, were there."""
-    if copy.node is None or not copy.ready or observed.served_ms is None or hindrance(workload, copy):
+    served_ms, ready_ms = observed.served_ms, copy.needs.ready_ms
+    if copy.node is None or not copy.ready or served_ms is None or ready_ms is None:
         return False
-    return is_live(record) and record.state_since_ms >= max(copy.node.state_since_ms, observed.served_ms)
+    since_ms = max(copy.node.state_since_ms, served_ms, ready_ms)
+    return is_live(record) and record.state_since_ms >= since_ms and not hindrance(workload, copy)
 
 
 def _restarts_often(workload: WorkloadRecord, record: AssignmentRecord) -> bool:

@@ -13,6 +13,7 @@ from swarmlet.coordinator.scheduling.updates.replica_evaluation import Copy, Now
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle, Rollout
+from swarmlet.model.spec import Mode
 
 
 class Wait(NamedTuple):
@@ -29,8 +30,8 @@ def with_obstacle(
 
     Args:
         workload: The workload's record.
-        unfinished: The copies that are old, or not yet healthy for long enough.
-        steady: All other copies.
+        unfinished: The copies that are old or not yet steady, without those that were set aside.
+        steady: The new copies that have been healthy for long enough.
         waits: Why old copies cannot be stopped.
         observed: The observed state.
     """
@@ -46,9 +47,13 @@ def with_obstacle(
         return replace(rollout, obstacle=None, why="", since_ms=since_ms)
     rollout = replace(rollout, obstacle=found.obstacle, why=found.reason)
     placed_ms = [copy.record.created_ms for copy in steady if copy.record is not None]
-    if not placed_ms or found.obstacle is Obstacle.IMAGE:
+    if not placed_ms:
         return rollout
-    through = rollout.through or found.obstacle is Obstacle.AWAY
+    # One device that cannot follow does not keep a version that runs on most from being the good one.
+    runs_on_most = workload.spec.mode is Mode.DAEMON and 2 * len(steady) > workload.wanted
+    through = rollout.through or found.obstacle is Obstacle.AWAY or runs_on_most
+    if found.obstacle is Obstacle.IMAGE:
+        return replace(rollout, through=through)
     return replace(rollout, proven_ms=max(rollout.proven_ms, *placed_ms), through=through)
 
 
@@ -57,7 +62,8 @@ def _is_under_way(workload: WorkloadRecord, copy: Copy, observed: Now) -> bool:
     if copy.away or copy.number in observed.homeless:
         return False
     if copy.stale:
-        return copy.busy or not copy.ready  # a suspect node is soon ready or down
+        is_early = copy.needs.ready_ms is None and not copy.needs.trouble
+        return copy.busy or is_early or not copy.ready  # a suspect node is soon ready or down
     return copy.well or not (hindrance(workload, copy) or is_proven(workload, copy))
 
 

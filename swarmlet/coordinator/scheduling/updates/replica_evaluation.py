@@ -59,6 +59,18 @@ class Sidecar(NamedTuple):
     name: str
 
 
+class Needs(NamedTuple):
+    """The state of the daemons that a replica starts after, on its node.
+
+    Attributes:
+        ready_ms: Since when all are ready, with their wanted versions; ``None`` while one is not.
+        trouble: Why one will not be ready soon.
+    """
+
+    ready_ms: int | None = 0
+    trouble: str = ""
+
+
 class Now(NamedTuple):
     """The observed state of one workload and its nodes.
 
@@ -78,6 +90,7 @@ class Now(NamedTuple):
         stranded: The replicas that stay on a node with a notice of interruption, because no other node fits.
         listening: Whether the assignments that should listen do so, by id; ``None`` until one was tried.
         silent_ms: Returns the milliseconds since a node's last heartbeat.
+        needs_on: Returns the state of the daemons that the workload starts after, by the uid of a node.
     """
 
     latest: Mapping[int, AssignmentRecord]
@@ -95,6 +108,7 @@ class Now(NamedTuple):
     stranded: frozenset[int] = frozenset()
     listening: Mapping[str, bool | None] = {}
     silent_ms: Callable[[str], float] = lambda _node_uid: 0
+    needs_on: Callable[[str], Needs] | None = None
 
 
 class Copy(NamedTuple):
@@ -111,6 +125,7 @@ class Copy(NamedTuple):
     since_ms: int = 0  # start of ``well``
     sidecar: str = ""  # the sidecar that alone keeps a new copy from being well
     is_silent: bool = False  # a new copy that would be well if it listened
+    needs: Needs = Needs()
 
     @property
     def away(self) -> bool:
@@ -142,6 +157,8 @@ def copies_of(workload: WorkloadRecord, observed: Now) -> list[Copy]:
         cached = seen.get(number)
         if cached is None or cached.record is not record or cached.node is not node:
             cached = seen[number] = _evaluated(workload, Copy(number, record, node), observed)
+        if observed.needs_on is not None and node is not None:
+            cached = cached._replace(needs=observed.needs_on(node.node_uid))
         copies.append(cached)
     return copies
 

@@ -7,6 +7,7 @@ after its coordinator was killed. Laws, tested as properties:
 * an old copy is stopped only if its successor runs, or fits a node once the old one is gone;
 * a healthy replica of the wanted version is never stopped by an update;
 * a replica whose node is away is no canary and holds up no other; it follows when the node is back;
+* the trouble of one device stays there when a daemon is updated (``devices.py``);
 * a canary passes only once its node has sent a heartbeat after ``healthy_for``;
 * a version fails only for what it did itself (``failures.py``), and then the last good one returns;
 * a move whose new copy does not become healthy ends, and the old copy stays where it is.
@@ -21,11 +22,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator
+from functools import partial
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.scheduling.updates import failures
+from swarmlet.coordinator.scheduling.updates import devices, failures
 from swarmlet.coordinator.scheduling.updates.obstacles import Wait, with_obstacle
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import (
     Copy,
@@ -38,7 +40,17 @@ from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.causes import Cause, CauseKind, Why
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.rollout import EXCHANGING, Obstacle, Phase, Rollout, format_numbers, free, untried
+from swarmlet.model.rollout import (
+    EXCHANGING,
+    Obstacle,
+    Phase,
+    Rollout,
+    format_numbers,
+    free,
+    keep_histories,
+    untried,
+)
+from swarmlet.model.spec import Mode
 from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.update_policy import OnFailure, Order
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself, is_service, own_ports
@@ -129,6 +141,12 @@ class _Exchange:
         for copy in copies:
             is_steady = copy.well and copy.since_ms + self._unseen_ms(copy) <= self._steady_since_ms
             (self._old if copy.stale else self._steady if is_steady else self._unsteady).append(copy)
+        #: New copies of a daemon that fail on their nodes alone; they are not among the unsteady ones.
+        self._set_aside = devices.list_set_aside(
+            workload, self._unsteady, observed.now_ms, works_elsewhere=bool(self._steady)
+        )
+        if numbers := {copy.number for copy in self._set_aside}:
+            self._unsteady = [copy for copy in self._unsteady if copy.number not in numbers]
         self._waits: list[Wait] = []
 
     def _unseen_ms(self, copy: Copy) -> float:
@@ -145,7 +163,7 @@ class _Exchange:
         unfinished = [*self._old, *self._unsteady]
         reserved = {
             copy.number: rollout.reserved[copy.number]
-            for copy in unfinished
+            for copy in (*unfinished, *self._set_aside)
             if copy.number in rollout.reserved
         }
         if rollout.phase is Phase.CANARY and len(self._steady) >= min(policy.canary, workload.wanted):
@@ -157,13 +175,19 @@ class _Exchange:
         if step is not None:
             return step._replace(wake_s=wake_s)
         if not observed.closing:
+            self._waits += (Wait(Obstacle.TROUBLE, failures.unhealthy_reason(one)) for one in self._open())
             rollout = with_obstacle(workload, unfinished, self._steady, self._waits, observed)
         changed = None if rollout == workload.rollout else _revised(rollout)
         return Next(changed, workload.version, (), wake_s, self._is_busy())
 
+    def _open(self) -> list[Copy]:
+        """Return the copies that were set aside, and that the update cannot end without."""
+        is_on_trial = partial(devices.is_on_trial, self._workload)
+        return [*filter(is_on_trial, self._set_aside)] if self._steady else self._set_aside
+
     def _is_done(self) -> bool:
         """Return whether all replicas are steady, but for those that had no node before the update either."""
-        if self._old or len(self._copies) != self._workload.wanted:
+        if self._old or self._open() or len(self._copies) != self._workload.wanted:
             return False
         is_exchanging = self._workload.rollout.phase in EXCHANGING
         return not self._unsteady or (
@@ -187,7 +211,13 @@ class _Exchange:
 
     def _under_way(self) -> int:
         """Return the number of new copies that are not steady yet, and not absent."""
-        return sum(not self._is_absent(copy) for copy in self._unsteady)
+        rollout, is_daemon = self._workload.rollout, self._workload.spec.mode is Mode.DAEMON
+        # A daemon's replica that replaces none takes nothing away, and may download for hours.
+        return sum(
+            not self._is_absent(copy)
+            and (not is_daemon or copy.number in rollout.reserved or devices.has_worked(rollout, copy))
+            for copy in self._unsteady
+        )
 
     def _quota(self) -> int:
         """Return how many more replicas may get the new version now."""
@@ -200,6 +230,9 @@ class _Exchange:
         workload, now_ms = self._workload, self._observed.now_ms
         left_ms = (copy.since_ms - self._steady_since_ms for copy in self._unsteady if copy.well)
         yield from (one / 1000 if one > 0 else _HEARTBEAT_POLL_S for one in left_ms)
+        if workload.spec.mode is Mode.DAEMON:
+            ends_ms = (failures.find_overdue_ms(workload, copy) for copy in self._unsteady if copy.ready)
+            yield from ((end_ms - now_ms) / 1000 for end_ms in ends_ms)
         if workload.rollout.phase in _ON_TRIAL:
             yield from (
                 (end_ms - now_ms) / 1000 for _, end_ms in failures.deadlines(workload, self._unsteady)
@@ -300,15 +333,15 @@ class _Exchange:
         spare, quota = max(1, self._workload.spec.update.max_unavailable) - self._under_way(), self._quota()
         stopped: list[tuple[Copy, str]] = []
         retired: list[Copy] = []
-        for copy in sorted(self._old, key=lambda copy: (copy.well, copy.number)):
+        for copy in self._list_due():
             if quota <= 0 or (copy.well and spare <= 0):
                 break
-            if copy.busy or not (copy.ready or copy.moves):
-                continue
             successor = self._successor(copy)
             if successor.fails:
                 why = Why(f"{copy.name}: {successor.reason}", Cause(CauseKind.NO_IMAGE))
-                return _failed(self._workload, why, self._observed.now_ms)
+                if self._decides_version(copy):
+                    return _failed(self._workload, why, self._observed.now_ms)
+                successor = Successor(obstacle=Obstacle.TROUBLE, reason=why.reason)
             if successor.retires and self._steady and self._workload.rollout.phase is not Phase.CANARY:
                 retired.append(copy)
                 continue
@@ -316,9 +349,36 @@ class _Exchange:
                 stopped.append((copy, successor.node_uid))
             else:
                 self._waits.append(Wait(successor.obstacle, successor.reason))
-            if successor.obstacle in {None, Obstacle.IMAGE}:
+            # Each device has a line of its own, so the others do not wait for a daemon's download.
+            is_daemon = self._workload.spec.mode is Mode.DAEMON
+            if successor.obstacle is None or (successor.obstacle is Obstacle.IMAGE and not is_daemon):
                 spare, quota = spare - 1, quota - 1
         return self._stopped(stopped, retired) if stopped or retired else None
+
+    def _list_due(self) -> Iterator[Copy]:
+        """Yield the old copies that may be stopped now: unhealthy ones first, but failing devices last."""
+        workload, observed = self._workload, self._observed
+        halted = devices.why_halted(workload, self._set_aside, len(self._steady))
+        failing = {copy.number for copy in self._old if devices.was_failing(workload, copy, observed)}
+        for copy in sorted(self._old, key=lambda copy: (copy.number in failing, copy.well, copy.number)):
+            if copy.busy or not (copy.ready or copy.moves):
+                continue
+            if halted and copy.number not in failing:
+                self._waits.append(Wait(Obstacle.TROUBLE, halted))
+            elif copy.needs.ready_ms is not None or copy.moves or not copy.well:
+                yield copy
+            elif copy.needs.trouble:  # its successor would not start
+                self._waits.append(Wait(Obstacle.TROUBLE, f"{copy.name}: {copy.needs.trouble}"))
+
+    def _decides_version(self, copy: Copy) -> bool:
+        """Return whether the version fails if the node of an old copy cannot get its image."""
+        workload, rollout = self._workload, self._workload.rollout
+        if rollout.phase is Phase.REVERTING:
+            return False
+        if workload.spec.mode is not Mode.DAEMON or not (self._steady or self._unsteady):
+            return True
+        is_late = devices.is_late(workload, copy, self._steady, self._observed.now_ms)
+        return not is_late and not devices.was_failing(workload, copy, self._observed)
 
     def _successor(self, copy: Copy) -> Successor:
         """Return the prospects of the copy that follows an old one, and reserve its room if it may."""
@@ -334,7 +394,9 @@ class _Exchange:
 
     def _stopped(self, stopped: list[tuple[Copy, str]], retired: list[Copy]) -> Next:
         """Return the step that stops copies, each with the node of its successor, and drops ``retired``."""
-        rollout = self._without(self._workload.rollout, retired) if retired else self._workload.rollout
+        copies = [copy for copy, _ in stopped]
+        rollout = devices.record_exchanges(self._workload, copies, self._steady, self._observed)
+        rollout = self._without(rollout, retired) if retired else rollout
         leaving = tuple(sorted(set(rollout.leaving) - {copy.number for copy, _ in stopped}))
         reserved = rollout.reserved | {copy.number: uid for copy, uid in stopped if uid}
         step = self._step_to(replace(rollout, leaving=leaving, reserved=reserved))
@@ -408,6 +470,7 @@ def go_back(workload: WorkloadRecord, now_ms: int) -> Next:
         reverted = replace(rollout, phase=Phase.REVERTING, good=None, previous=None)
         return _step_to(workload, reverted, now_ms)._replace(version=rollout.good)
     version = workload.version
+    rollout = keep_histories(rollout, ())
     reverted = replace(rollout, phase=Phase.ROLLING, good=version, previous=version, failed=None, reason="")
     return _step_to(workload, reverted, now_ms)._replace(version=rollout.previous or version)
 
@@ -429,4 +492,4 @@ def _revised(rollout: Rollout) -> Rollout:
 
 
 def _renumbered(rollout: Rollout, numbers: set[int]) -> Rollout:
-    return replace(rollout, numbers=format_numbers(numbers))
+    return replace(keep_histories(rollout, numbers), numbers=format_numbers(numbers))

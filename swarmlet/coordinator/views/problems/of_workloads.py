@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from swarmlet.coordinator.scheduling.daemons import combined_reason
 from swarmlet.coordinator.state.cluster_state import ClosedPorts, ClusterState
 from swarmlet.coordinator.state.names import is_replaced, shown_name
-from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live, was_in_place
+from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live, is_well, was_in_place
 from swarmlet.coordinator.state.workload_status import WorkloadStatus, has_failed_update
 from swarmlet.coordinator.views.conditions import (
     LISTEN_MS,
@@ -27,7 +27,7 @@ from swarmlet.model.names import few
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.problems import AffectedWorkload, ProblemKind
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.rollout import Obstacle, Phase
+from swarmlet.model.rollout import Obstacle, Phase, describe_running
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState, WorkloadState
 from swarmlet.model.volumes import LOST
@@ -106,7 +106,7 @@ def of_workload(
     workload = _affected(cluster, row, status)
     failed = row.rollout.failed if has_failed_update(row) else None  # the cause for that version's replicas
     if failed is not None:  # also after the version that came back has run to its end
-        yield _of_update(row, workload)
+        yield _of_update(cluster, row, workload)
     elif status.state is WorkloadState.SUCCEEDED and _should_serve(row):
         yield _of_exit(row, status, workload)
     if status.state in _QUIET:
@@ -230,13 +230,11 @@ def _is_away(cluster: ClusterState, record: AssignmentRecord) -> bool:
     return node is not None and node.state in AWAY
 
 
-def _of_update(row: WorkloadRecord, workload: AffectedWorkload) -> Symptom:
-    rollout = row.rollout
-    serves = (
-        f"; version {row.version} is still running"
-        if workload.running and row.version != rollout.failed
-        else ""
-    )
+def _of_update(cluster: ClusterState, row: WorkloadRecord, workload: AffectedWorkload) -> Symptom:
+    rollout, records = row.rollout, cluster.latest(row.workload_id).values()
+    versions = [one.version for one in records if is_well(one, row.spec, cluster.nodes.get(one.node_uid))]
+    has_gone_back = versions and row.version != rollout.failed
+    serves = f"; {describe_running(versions, row.version)}" if has_gone_back else ""
     culprit = cause_of(rollout).other
     return Symptom(
         f"update:{row.workload_id}:{rollout.failed}",

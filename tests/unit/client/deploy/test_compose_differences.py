@@ -61,6 +61,12 @@ REFUSED = {
         "networks",
     ),
     Difference.SPREAD_VPN: ("network_mode: 'service:db'", "x-together: false", "network_mode"),
+    Difference.GLOBAL_VPN: ("network_mode: 'service:db', deploy: {mode: global}", "", "network_mode"),
+    Difference.GLOBAL_JOB: (
+        "depends_on: {db: {condition: service_completed_successfully}}, deploy: {mode: global}",
+        "",
+        "depends_on",
+    ),
     Difference.LAN: ("networks: [n]", "networks: {n: {driver: macvlan}}", "networks"),
     Difference.EXTERNAL_LINKS: ("external_links: [redis]", "", "external_links"),
     Difference.EXTERNAL_VOLUME: ("volumes: [v:/v]", "volumes: {v: {external: true}}", "external"),

@@ -34,6 +34,7 @@ PLAIN = {
         packages logs secrets volumes schedule isolation container folders backup pull pulled before
         one_off lease_s one_per_core pod domains""",
     "FolderCopy": "host_path",
+    "ImageRequest": "merge",
     # Its request is checked when it is sent.
     "PastedFile": "text variables project privileged use_shared no_copy",
     "KeptFile": "text variables project privileged use_shared no_copy source read_only partly",
@@ -168,6 +169,7 @@ REACHING: dict[str, tuple[str, list[dict[str, Any]]]] = {
     "WorkloadSpec.name": ("", [{"name": "served-too"}]),
     "WorkloadSpec.service": ("Shop", [{"name": "served"}]),
     "WorkloadSpec.names": ("garden", [{"names": ["/db"]}]),
+    "WorkloadSpec.after": ("shop", [{"after": {"store": "started"}}]),
     "WorkloadSpec.image": ("own", [{"image": PUSHED}]),
     "WorkloadSpec.constraints": ("own", [{"constraints": ["room==attic"]}]),
     "WorkloadSpec.together": ("", [{"name": f"{WORD}-db", "volumes": [DATA]}]),
