@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
 from swarmlet.client import wait
+from swarmlet.client.failing_devices import describe_failing, list_broken_late, list_failing
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.causes import CRASHES, CauseKind, cause_of, without_retry
+from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.deployment_view import KEEPS_VERSION, Change, ChangeView
 from swarmlet.model.membership import NodeState, start_or_recover, start_or_remove
 from swarmlet.model.names import few
@@ -22,8 +23,6 @@ from swarmlet.model.workload import RestartPolicy, ends_by_itself, keeps_running
 
 #: The changes after which all replicas are new.
 _NEW = frozenset({Change.CREATE, Change.REPLACE})
-#: The causes of a replica that does not come to run by itself.
-_STUCK = frozenset({*CRASHES, CauseKind.ERROR, CauseKind.BLOCKED})
 #: A replica that restarted so often does not recover by itself.
 _MOST_RESTARTS = 3
 #: Seconds for which an update has to wait before the command ends: longer where the cluster tries again.
@@ -80,43 +79,6 @@ def change_status(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
         return ChangeStatus(f"is {item.state}{_because(item.reason)}", End.THROUGH)
     status = _tasks(item) if ends_by_itself(item.spec) else _down(item)
     return status or _beside_failing_devices(expected, item) or _replicas(expected, item)
-
-
-def _list_failing_devices(item: WorkloadView) -> list[AssignmentView]:
-    """Return the replicas of a daemon that fail on their nodes, if it works on other nodes."""
-    if item.spec.mode is not Mode.DAEMON or not item.running:
-        return []
-    newest = {one.replica: one for one in reversed(item.assignments)}.values()
-    healthy = {one.assignment_id for one in _healthy(item) if not _exits_since_update(item, one)}
-    return [
-        one
-        for one in newest
-        if not one.stop and one.version == item.version and one.node_state is not NodeState.DOWN
-        if one.assignment_id not in healthy
-        if one.state is AssignmentState.FAILED or cause_of(one).kind in _STUCK or one.exits
-    ]
-
-
-def _exits_since_update(item: WorkloadView, replica: AssignmentView) -> bool:
-    """Return whether a replica kept exiting at the last step of an update; it may run at this moment."""
-    update, exits = item.update, replica.exits
-    return bool(update and exits and exits.began_ms <= update.since_ms and exits.is_loop(update.since_ms))
-
-
-def _list_broken_late(expected: ChangeView, item: WorkloadView, update: UpdateView) -> list[AssignmentView]:
-    """Return the replicas of a daemon that worked until an update, which did not go back for them."""
-    if expected.change is not Change.UPDATE or item.version != expected.version:
-        return []
-    has_ended = update.phase is Phase.SETTLED or update.obstacle is not None
-    late = set(update.late or ()) if has_ended else set()
-    return [one for one in _list_failing_devices(item) if one.replica in late] if late else []
-
-
-def _describe_failing(replicas: Sequence[AssignmentView]) -> str:
-    """Return the nodes of failing replicas, with the reason of the first."""
-    first = min(replicas, key=lambda one: one.node)
-    reason = without_retry(first) or (without_retry(first.exits) if first.exits else "")
-    return f"it does not work on {few(sorted(one.node for one in replicas), 5)}{_because(reason)}"
 
 
 def _down(item: WorkloadView) -> ChangeStatus | None:
@@ -293,8 +255,9 @@ def _waits_for_window(expected: ChangeView, item: WorkloadView, update: UpdateVi
 
 def _update_status(expected: ChangeView, item: WorkloadView, update: UpdateView) -> ChangeStatus | None:
     """Return the status of an update that goes on or waits; ``None`` once it is through."""
-    if broken := _list_broken_late(expected, item, update):
-        return ChangeStatus(f"{_describe_failing(broken)}; the other nodes keep this version", End.FAILED)
+    is_current = expected.change is Change.UPDATE and item.version == expected.version
+    if is_current and (broken := list_broken_late(item)):
+        return ChangeStatus(f"{describe_failing(broken)}; the other nodes keep this version", End.FAILED)
     waits = bool(update.opens_ms)
     return (
         _waits_for_window(expected, item, update)
@@ -336,8 +299,8 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
     """Return the status of an update that goes on; nobody has to wait for nodes that are off."""
     runs = f"version {update.version} runs on {update.updated} of {update.wanted} replicas"
     runs += _offline(one for one in _healthy(item) if one.version == update.version)
-    if update.obstacle is not None and (failing := _list_failing_devices(item)):
-        runs += f" ({_describe_failing(failing)})"
+    if update.obstacle is not None and (failing := list_failing(item)):
+        runs += f" ({describe_failing(failing)})"
     if update.obstacle is None:
         watched = (
             " and is being tested there before the other replicas are updated"
@@ -415,7 +378,7 @@ def _beside_failing_devices(expected: ChangeView, item: WorkloadView) -> ChangeS
     """Return the status of a daemon that works on some nodes, and whose change is not at fault on others."""
     if item.spec.mode is not Mode.DAEMON or item.state is WorkloadState.PENDING or expected.change in _NEW:
         return None
-    failing = _list_failing_devices(item)
+    failing = list_failing(item)
     known = {one.assignment_id for one in failing}
     healthy = [one for one in _healthy(item) if one.assignment_id not in known]
     if expected.change is Change.UPDATE:  # the cluster has judged every replica
@@ -423,7 +386,7 @@ def _beside_failing_devices(expected: ChangeView, item: WorkloadView) -> ChangeS
         failing += (one for one in _live(item) if one.assignment_id not in known)
     if not healthy or not failing or len(healthy) + len(failing) + item.succeeded < item.wanted:
         return None
-    return ChangeStatus(f"{_where(item, healthy)}; {_describe_failing(failing)}", End.THROUGH)
+    return ChangeStatus(f"{_where(item, healthy)}; {describe_failing(failing)}", End.THROUGH)
 
 
 def _live(item: WorkloadView) -> list[AssignmentView]:
