@@ -47,6 +47,7 @@ has_std() { compgen -G "$sysroot/lib/rustlib/$1/lib/libstd-*.rlib" >/dev/null; }
 write_tools() {
   mkdir -p "$tools"
   local refused='-lgcc_s|-lgcc|--target=*|-march=*|-mcpu=*|-mfloat-abi=*|-mfpu=*|-Wl,-melf*|-Wl,--no-undefined-version'
+  refused+='|-Wl,--fix-cortex-a53-843419' # rustc asks for this workaround on arm64, and zig does not offer it
   cat >"$tools/$rust-cc" <<SH
 #!/bin/bash
 words=()
