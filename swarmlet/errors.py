@@ -1529,7 +1529,7 @@ class Code:
         "SWL-737", WorkError, Exit.FAILED,
         "cannot create a join command that installs the agent: this coordinator has no agent binaries",
         "the token that was created for the command was revoked",
-        "install the coordinator with  make install,  or put the files swarmlet-PROCESSOR and their .sig (from a release, or from  make programs) into STRATOSWARM_AGENTS_DIR; or use  --output docker",
+        "install the coordinator with  make install,  or put the files swarmlet-PROCESSOR and their .sig (from a release, or from  make programs) into STRATOSWARM_AGENTS_DIR; or, for a device that runs Docker, use  --output docker  without  --card",
     )
     NODE_NAME_TAKEN: Final = _entry(
         "SWL-738", UsageError, Exit.USAGE,

@@ -27,7 +27,8 @@ def list_failing(item: WorkloadView) -> list[AssignmentView]:
 
 def _is_failing(item: WorkloadView, replica: AssignmentView) -> bool:
     update, exits = item.update, replica.exits
-    if replica.state is AssignmentState.RUNNING and replica.healthy is not False:
+    is_sick = replica.healthy is False or cause_of(replica).kind == CauseKind.CHECK_FAILED
+    if replica.state is AssignmentState.RUNNING and not is_sick:
         # It may run only at this moment, if it kept exiting at the last step of its update.
         return bool(update and exits and exits.began_ms <= update.since_ms and exits.is_loop(update.since_ms))
     return replica.state is AssignmentState.FAILED or cause_of(replica).kind in _STUCK or exits is not None

@@ -311,7 +311,8 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
         is_silent = kind == CauseKind.NOT_LISTENING
         waits = _because(item.reason) if is_silent or item.state is not WorkloadState.RUNNING else ""
         only_tells = item.spec.health and item.spec.health.readiness.only_tells
-        if (is_silent and item.condition) or (waits and only_tells and kind == CauseKind.CHECK_FAILED):
+        is_slow = (is_silent and item.condition) or (waits and only_tells and kind == CauseKind.CHECK_FAILED)
+        if is_slow and item.spec.mode is not Mode.DAEMON:  # its reason may be that of another device
             revert = f"stratoswarm rollback {item.name}  rolls it back now"
             has_data = item.spec.volumes or (item.spec.together and item.spec.together.after)
             slow = "migrating data" if has_data else "starting slowly"

@@ -27,7 +27,7 @@ from swarmlet.client.progress import (
 )
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.transport import riding
-from swarmlet.errors import SwarmletError
+from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.causes import cause_of
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.names import few
@@ -152,7 +152,7 @@ def _taken_back(api: Api, results: Sequence[Ended]) -> list[ChangeView]:
 
 def _warn_of_mixed_versions(api: Api, results: Sequence[Ended], reporter: Reporter) -> None:
     """Name the updates that stay beside a part that has failed, unless the cluster's reason does."""
-    failed = [result for result in results if result.failure is not None]
+    failed = [one for one in results if one.failure is not None and one.failure.code != Code.UPDATE_WAITS]
     if not failed or any(result.item.version < result.told.version for result in failed):
         return
     updates = (one.told for one in results if one.failure is None and one.told.change is Change.UPDATE)

@@ -713,6 +713,13 @@ class Together(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return msgspec.structs.replace(self, restart_with=(), image_health=None)
 
 
+class AwaitedDaemon(msgspec.Struct, frozen=True, gc=False):
+    """The name that a daemon has in the cluster, and what a replica on the same node waits for."""
+
+    name: str
+    condition: Condition
+
+
 class StartOrder(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """What the coordinator adds to the start order of one assignment; it may change while that runs.
 
@@ -720,13 +727,13 @@ class StartOrder(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         met: The names in ``after`` for which it need not wait.
         inherited: The services that its tasks wait for: a node forgets a task after its end.
         image_health: As in :class:`Together`.
-        daemons: The daemons of its node that it waits for, by their names in the cluster.
+        daemons: The daemons of its node that it waits for, by their names in its application.
     """
 
     met: tuple[str, ...] = ()
     inherited: dict[str, Condition] = {}
     image_health: ImageHealth | None = None
-    daemons: dict[str, Condition] = {}
+    daemons: dict[str, AwaitedDaemon] = {}
 
 
 class LogsPolicy(msgspec.Struct, frozen=True, gc=False):

@@ -210,7 +210,9 @@ def _prepare_card(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         with contextlib.suppress(SwarmletError):  # it is of another cluster
             api.tokens.revoke(earlier, RevokeRequest())
             render.say(f"the card's earlier token {earlier} is revoked")
-    render.say(f"the card at {card.folder} is ready; your earlier settings apply, and are kept in {ORIGINAL}")
+    render.say(
+        f"the card at {card.folder} is ready; your settings apply, and your first file is kept as {ORIGINAL}"
+    )
     if has_containers:
         render.say("the device installs Docker if it has none, for which it needs internet access")
     render.say(_revocable(minted))

@@ -28,7 +28,7 @@ from swarmlet.coordinator.feasibility.facts import may_queue, tasks_at_once
 from swarmlet.coordinator.feasibility.filters import MOST_REPLICAS
 from swarmlet.coordinator.host.time_zones import scheduled
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.daemon_homes import list_awaited, list_conditions
+from swarmlet.coordinator.state.daemon_homes import is_health_awaited, list_awaited
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.kept_containers import hands_over, keeps_container
 from swarmlet.coordinator.store.apply.recovery import has_lineage
@@ -36,7 +36,7 @@ from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
 from swarmlet.model.agent_facts import UNISOLATED
 from swarmlet.model.assignment_size import PART_BYTES, fits, size_of
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.spec import Condition, ImageHealth, Mode, StartOrder
+from swarmlet.model.spec import AwaitedDaemon, ImageHealth, Mode, StartOrder
 from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.workload import Assignment, Lineage, host_paths, published_targets, with_digests
 
@@ -169,10 +169,11 @@ def _with_order(
     if spec.together and (spec.together.after or spec.together.image_health):
         row = replace(cluster.workloads[record.workload_id], spec=spec, version=record.version)
         order = application(spec.app).start_order(row)
-    elif spec.mode is Mode.DAEMON and spec.app and (conditions := list_conditions(cluster, spec)):
-        order = StartOrder(image_health=ImageHealth() if Condition.HEALTHY in conditions else None)
+    elif spec.mode is Mode.DAEMON and spec.app:
+        order = StartOrder(image_health=ImageHealth() if is_health_awaited(cluster, spec) else None)
     if spec.after:
-        awaited = {row.spec.name: when for row, when in list_awaited(cluster, spec, record.node_uid)}
+        rows = list_awaited(cluster, spec, record.node_uid)
+        awaited = {row.spec.own_name: AwaitedDaemon(row.spec.name, when) for row, when in rows}
         order = replace(order or StartOrder(), daemons=awaited)
     if order is None:
         return assignment

@@ -66,7 +66,7 @@ def list_awaited(
             yield row, after[row.spec.own_name]
 
 
-def list_conditions(cluster: ClusterState, daemon: WorkloadSpec) -> set[Condition]:
-    """Return the conditions for which the other workloads of its application wait on a daemon."""
-    waits = (row.spec.after or {} for row in list_members(cluster, daemon.app))
-    return {after[daemon.own_name] for after in waits if daemon.own_name in after}
+def is_health_awaited(cluster: ClusterState, daemon: WorkloadSpec) -> bool:
+    """Return whether a workload waits until a daemon is healthy; a stopped one may start after it."""
+    waits = (cluster.workloads[key].spec.after or {} for key in cluster.names.of_app(daemon.app))
+    return any(after.get(daemon.own_name) is Condition.HEALTHY for after in waits)

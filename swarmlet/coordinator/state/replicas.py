@@ -7,7 +7,7 @@ from collections.abc import Collection
 from typing import Any
 
 from swarmlet.errors import Code
-from swarmlet.model.causes import cause_of, is_unseen
+from swarmlet.model.causes import UNHEALTHY, cause_of, is_unseen
 from swarmlet.model.membership import ONLINE, PAST, Availability, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -127,6 +127,11 @@ def is_well(record: AssignmentRecord, spec: WorkloadSpec, node: NodeRecord | Non
     """Return whether a replica runs and is healthy by its last report."""
     is_running = record.state is AssignmentState.RUNNING
     return is_running and was_in_place(record, spec) and node is not None and node.state in ONLINE
+
+
+def passes_checks(record: AssignmentRecord, spec: WorkloadSpec, node: NodeRecord | None) -> bool:
+    """Return whether a replica runs and is healthy, also by the check of its image if its node runs that."""
+    return is_well(record, spec, node) and cause_of(record).kind not in UNHEALTHY
 
 
 def is_in_place(record: AssignmentRecord, spec: WorkloadSpec, node: NodeRecord | None) -> bool:

@@ -21,7 +21,7 @@ from swarmlet.link.network_messages import PROXY_APP
 from swarmlet.model.network_spec import Domain
 from swarmlet.model.people import Granted, PrincipalRecord
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.spec import Isolation, Network
+from swarmlet.model.spec import Isolation, Mode, Network
 from swarmlet.model.workload import WorkloadSpec
 
 #: The targets of an application from which on it gets none of others: its network has no more addresses.
@@ -241,9 +241,7 @@ class ServiceDirectory:
         members = self._members[app]
         yield from ((one, name) for one in self._namespaces.get(app, ()) for name in one.names)
         newest = {  # a service that failed stays on record beside the one that was deployed in its place
-            row.spec.name: row
-            for row in members
-            if row.spec.names != () and (serves(row) or (row.spec.together and not row.stopping))
+            row.spec.name: row for row in members if row.spec.names != () and _has_name(row)
         }
         services = [(row.spec, workload_target(row, _engine_names(row.spec))) for row in newest.values()]
         # No service address may hide a name of the engine.
@@ -277,6 +275,11 @@ class ServiceDirectory:
             scopes = (scope for scope in self._scopes if has_workload(scope, row.spec))
             self._scopes_by_id[row.workload_id] = frozenset(scopes)
         return self._scopes_by_id[row.workload_id]
+
+
+def _has_name(row: WorkloadRecord) -> bool:
+    """Return whether its application finds a workload; a daemon keeps its name while its callers stop."""
+    return serves(row) or row.spec.mode is Mode.DAEMON or bool(row.spec.together and not row.stopping)
 
 
 def _list_joined(spec: WorkloadSpec) -> set[str]:

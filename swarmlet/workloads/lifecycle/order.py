@@ -20,6 +20,7 @@ from swarmlet.workloads.lifecycle.replica import Key, Phase, Replica
 _CRASHES = 2
 #: Stands for the application of a workload that is looked up by its name in the cluster; no app is so named.
 _IN_CLUSTER = "/"
+_NO_ORDER = StartOrder()
 
 
 class Order:
@@ -45,13 +46,13 @@ class Order:
     def _named(self, replica: Replica, name: str) -> list[Replica]:
         """Return the replicas that ``replica`` knows by a name; a sidecar knows one of its main workload."""
         spec, number = replica.assignment.spec, replica.assignment.replica
-        is_daemon = replica.assignment.order and name in replica.assignment.order.daemons
-        others = self._by_name.get((_IN_CLUSTER if is_daemon else spec.app, name), ())
+        daemon = replica.assignment.order and replica.assignment.order.daemons.get(name)
+        others = self._by_name.get((_IN_CLUSTER, daemon.name) if daemon else (spec.app, name), ())
         return [other for other in others if name != spec.sidecar_of or other.assignment.replica == number]
 
     def why_waiting(self, replica: Replica) -> Hold | None:
         """Return why a replica may not start yet; ``None`` when it may."""
-        order = replica.assignment.order or StartOrder()
+        order = replica.assignment.order or _NO_ORDER
         is_first = replica.state is AssignmentState.ASSIGNED
         for name, condition in _conditions(replica).items():
             others = [other for other in self._named(replica, name) if not other.leaving]
@@ -88,8 +89,9 @@ class Order:
 
 
 def _conditions(replica: Replica) -> Mapping[str, Condition]:
-    together, order = replica.assignment.spec.together, replica.assignment.order
-    return (together.after if together else {}) | (order.inherited | order.daemons if order else {})
+    together, order = replica.assignment.spec.together, replica.assignment.order or _NO_ORDER
+    daemons = {name: daemon.condition for name, daemon in order.daemons.items()}
+    return (together.after if together else {}) | order.inherited | daemons
 
 
 def _is_live(replica: Replica) -> bool:
@@ -154,5 +156,7 @@ def _is_healthy(replica: Replica) -> bool:
 
 
 def is_ready(replica: Replica) -> bool:
-    """Return whether a replica may get connections."""
+    """Return whether a replica may get connections; a stopping daemon still serves those that end first."""
+    if replica.outlasts and not replica.assignment.spec.together:
+        return replica.phase is Phase.STOPPING
     return _is_live(replica) and not replica.step and _is_healthy(replica)

@@ -41,7 +41,8 @@ def test_a_broken_device_and_a_late_one_neither_block_nor_undo_an_update(tmp_pat
         assert "it does not work on a: exit code 1" in deploy(2)
         assert {one["version"] for one in replicas().values()} == {2}
         eventually(
-            lambda: "on 2 of 3 nodes" in world.stratoswarm_ok("update", "status", "sensor"), "its status"
+            lambda: "it does not work on a" in world.stratoswarm_ok("update", "status", "sensor"),
+            "its status",
         )
         deploy(3, code=1, start="exit 1; ")
         assert min(replicas()[name]["epoch"] for name in "bc") == 2, "a bad version stops at the first device"
@@ -66,12 +67,14 @@ def test_global_services_start_in_order_and_reach_only_their_own_node(tmp_path):
         check = {"test": ["CMD", "wget", "-qO-", "http://127.0.0.1"], "interval": "1s", "retries": 30}
         ask = "timeout $${wait:-20} wget -qO- http://broker 2>&1 | head -1"
         read = f'while :; do echo "$$RELEASE $$SWARM_NODE_NAME -> $$({ask})"; wait=1; sleep .3; done'
+        flush = 'sleep 2; echo "last $$SWARM_NODE_NAME -> $$(timeout 5 wget -qO- http://broker)"; exit'
+        read = f"trap '{flush}' TERM; {read}"
 
         def deploy(release: str) -> None:
             env = {"environment": {"RELEASE": release}}
             broker = each | env | {"command": ["sh", "-c", serve], "healthcheck": check}
             after = {"depends_on": {"broker": {"condition": "service_healthy"}}}
-            reader = each | env | after | {"command": ["sh", "-c", read]}
+            reader = each | env | after | {"command": ["sh", "-c", read], "stop_grace_period": "20s"}
             home.deploy({"name": "shop", "services": {"reader": reader, "broker": broker}})
 
         def answers(release: str, node: str) -> list[str]:
@@ -89,3 +92,9 @@ def test_global_services_start_in_order_and_reach_only_their_own_node(tmp_path):
             assert lines[0] == node
             assert {line for line in lines if line in {"left", "right"}} == {node}
             assert any(line != node for line in lines), "its broker was away during the update"
+
+        home.stratoswarm_ok("stop", "--app", "shop", timeout_s=120)
+        home.stratoswarm_ok("start", "shop", timeout_s=120)
+        eventually(lambda: answers("2", "left") and answers("2", "right"), "the first answers")
+        home.stratoswarm_ok("stop", "--app", "shop", timeout_s=120)
+        assert [answers("last", node) for node in ("left", "right")] == [["left"], ["right"]]

@@ -12,6 +12,7 @@ from swarmlet.cli.parser import Parser, add_app, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client import applications, wait
 from swarmlet.client.api import Api
+from swarmlet.client.failing_devices import describe_failing, list_failing
 from swarmlet.client.polling import wait_until
 from swarmlet.client.progress import in_window, stayed, why_taken_back, why_waiting
 from swarmlet.client.rollout import until_settled
@@ -21,7 +22,6 @@ from swarmlet.model.membership import NodeState
 from swarmlet.model.names import to_node_name
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
 from swarmlet.model.rollout import Phase
-from swarmlet.model.spec import Mode
 from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.versions import RollbackRequest
 from swarmlet.model.views import WorkloadView
@@ -215,8 +215,7 @@ def _status(item: WorkloadView) -> str:
     progress = f"{update.updated} of {update.wanted} replicas have version {update.version}"
     since = f"since {instant(update.since_ms)}"
     failed = "" if update.failed is None else f"; {why_taken_back(item.name, update)}"
-    is_partial = item.spec.mode is Mode.DAEMON and update.updated < update.wanted
-    lacking = f", but only on {update.updated} of {update.wanted} nodes: {item.reason}" if is_partial else ""
+    lacking = f", but {describe_failing(failing)}" if (failing := list_failing(item)) else ""
     words = {
         Phase.SETTLED: f"{item.name} runs version {update.version} {since}{lacking}",
         Phase.CANARY: (

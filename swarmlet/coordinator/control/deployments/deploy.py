@@ -469,10 +469,13 @@ def _on_trial(services: Services, asked: Asked, listening: set[str]) -> Asked:
     has_listened |= row.rollout.port_check and row.rollout.active  # the version before a bad one did
     has_order = spec.together and spec.together.after
     has_check = spec.together and spec.together.image_health
+    # A daemon is judged on each node, where its image's check runs only if another workload waits for it.
+    is_daemon = spec.mode is Mode.DAEMON
     return replace(
         asked,
         joint=bool(has_order or spec.update.on_failure is OnFailure.REVERT),
-        image_check=bool(has_check) and all(cause_of(one).kind != CauseKind.CHECK_FAILED for one in records),
+        image_check=is_daemon
+        or (bool(has_check) and all(cause_of(one).kind != CauseKind.CHECK_FAILED for one in records)),
         # Kubernetes has its readiness probes.
         port_check=not spec.pod and (has_listened or (is_public and not was_public)),
     )

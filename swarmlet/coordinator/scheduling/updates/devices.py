@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.scheduling.updates import failures
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import Copy, Now
+from swarmlet.model.causes import UNHEALTHY, cause_of
 from swarmlet.model.names import few
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Obstacle, Phase, Rollout, format_numbers, read_set
@@ -29,7 +30,7 @@ _BROKEN_SHARE: Final = 0.1
 
 
 def was_failing(workload: WorkloadRecord, copy: Copy, observed: Now) -> bool:
-    """Return whether an old copy of a daemon fails for a reason that lies with its node."""
+    """Return whether an old copy of a daemon is not seen to work, and no update is to blame for that."""
     record, rollout = copy.record, workload.rollout
     if workload.spec.mode is not Mode.DAEMON or record is None:
         return False
@@ -37,7 +38,8 @@ def was_failing(workload: WorkloadRecord, copy: Copy, observed: Now) -> bool:
     if is_unproven and has_worked(rollout, copy):  # an unfinished update has broken it
         return False
     is_silent = observed.listening.get(record.assignment_id) is False
-    return is_silent or failures.is_failing(record, observed.now_ms)
+    is_unwell = not copy.well or cause_of(record).kind in UNHEALTHY
+    return is_silent or is_unwell or failures.is_failing(record, observed.now_ms)
 
 
 def has_worked(rollout: Rollout, copy: Copy) -> bool:

@@ -6,7 +6,7 @@ from swarmlet.coordinator.scheduling.updates.failures import is_failing
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import Needs
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.daemon_homes import find_replica, list_awaited
-from swarmlet.coordinator.state.replicas import is_well
+from swarmlet.coordinator.state.replicas import passes_checks
 from swarmlet.model.rollout import EXCHANGING, Obstacle
 from swarmlet.model.spec import Condition
 from swarmlet.model.states import AssignmentState
@@ -32,8 +32,8 @@ def find_needs(cluster: ClusterState, spec: WorkloadSpec, now_ms: int, node_uid:
             continue
         its_spec = cluster.version(row.workload_id, record.version).spec
         has_started = condition is Condition.STARTED and record.state is AssignmentState.RUNNING
-        is_healthy = condition is Condition.HEALTHY and is_well(record, its_spec, cluster.nodes.get(node_uid))
-        if has_started or is_healthy:
+        is_healthy = passes_checks(record, its_spec, cluster.nodes.get(node_uid))
+        if has_started or (is_healthy and condition is Condition.HEALTHY):
             ready_ms.append(record.healthy_ms or record.state_since_ms)
         elif is_failing(record, now_ms):
             return Needs(None, f"waits for {name}, which is failing on this node")

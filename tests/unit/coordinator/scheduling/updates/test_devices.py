@@ -11,9 +11,10 @@ from swarmlet.client.progress import End
 from swarmlet.coordinator.nodes.dispatcher import wanted
 from swarmlet.coordinator.scheduling.replica_steps import ImageNews
 from swarmlet.coordinator.scheduling.updates.rollout import go_back
+from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.membership import Availability
 from swarmlet.model.rollout import Obstacle, Phase
-from swarmlet.model.spec import Condition, HealthCheck, ImageHealth, Mode, StartOrder
+from swarmlet.model.spec import AwaitedDaemon, Condition, HealthCheck, ImageHealth, Mode, StartOrder
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import OnFailure, UpdatePolicy
 from tests.fakes.fleet import CRASHES, SICK, Fleet, trouble
@@ -100,6 +101,16 @@ def test_a_device_that_was_failing_goes_last_and_is_named(names, on_failure) -> 
     assert status.end is End.THROUGH
     assert "it does not work on a" in status.said
     assert list_problems(fleet) == ["failing on a"]
+
+
+def test_a_device_that_has_not_passed_its_check_since_its_last_restart_is_no_witness() -> None:
+    fleet = daemon(health=HealthCheck(http="/"))
+    (record,) = fleet.cluster.live_on("uid-a")
+    fleet.cluster.put_assignment(replace(record, healthy_ms=None, restarts=1))
+    fleet.broken["a"] = {2}
+    deploy(fleet)
+    run(fleet)
+    assert (fleet.serving(), fleet["w"].rollout.phase) == ([("b", 2), ("c", 2)], Phase.SETTLED)
 
 
 def test_a_fix_for_all_devices_stays_although_one_is_broken_and_one_that_helps_none_fails() -> None:
@@ -248,7 +259,7 @@ def test_a_replica_waits_for_a_daemon_only_where_that_belongs() -> None:
     }
     assert orders == {
         ("a", "broker"): StartOrder(image_health=ImageHealth()),
-        ("a", "w"): StartOrder(daemons={"broker": Condition.HEALTHY}),
+        ("a", "w"): StartOrder(daemons={"broker": AwaitedDaemon("broker", Condition.HEALTHY)}),
         ("c", "w"): StartOrder(),
     }
 
@@ -264,11 +275,16 @@ def test_each_device_updates_a_daemon_before_those_that_wait_for_it() -> None:
     assert (fleet.serving(), fleet["w"].rollout.phase) == ([(name, 2) for name in "abc"], Phase.SETTLED)
 
 
-def test_a_replica_is_not_stopped_where_its_successor_would_wait_for_a_failing_daemon() -> None:
-    fleet = shop(health=HealthCheck(http="/"))
+@pytest.mark.parametrize("is_check_of_image", [False, True])
+def test_a_replica_is_not_stopped_where_its_successor_would_wait_for_a_failing_daemon(
+    is_check_of_image,
+) -> None:
+    fleet = shop()
     (broker,) = (one for one in fleet.cluster.live_on("uid-a") if one.workload_id == "broker")
     fleet.trouble["a"] = trouble("SWL-508: the process could not be started", 16)
-    fleet.cluster.put_assignment(replace(broker, state=AssignmentState.PREPARING))
+    sick = {"reason": "health check failed 3 times", "cause": Cause(CauseKind.CHECK_FAILED)}
+    failing = sick if is_check_of_image else {"state": AssignmentState.PREPARING}
+    fleet.cluster.put_assignment(replace(broker, **failing))
     fleet.run(5)
     fleet.update(command=("serve", "2"))
     fleet.run()
@@ -276,5 +292,6 @@ def test_a_replica_is_not_stopped_where_its_successor_would_wait_for_a_failing_d
     assert fleet.serving() == [("a", 1), ("b", 2), ("c", 2)]
     assert fleet["w"].rollout.why == "replica 0 on a: waits for broker, which is failing on this node"
     del fleet.trouble["a"]
+    fleet.cluster.put_assignment(broker)
     fleet.run()
     assert fleet.serving() == [(name, 2) for name in "abc"]
