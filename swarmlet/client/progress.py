@@ -159,7 +159,7 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
     serves, look = f"{item.running} of {item.wanted} replicas are running", wait.why_failed(item)
     if item.version != expected.version:
         online = (one.version for one in _healthy(item) if one.node_state is not NodeState.DOWN)
-        serves = describe_running(online, item.version)
+        serves = describe_running(online, item.version, item.wanted)
         serves += f" (image {item.spec.image})" if item.spec.image else ""
         serves += _not_rolled_back(item, expected.version)
         culprit = item.update and cause_of(item.update).other

@@ -197,11 +197,11 @@ class UpdateView(msgspec.Struct, frozen=True, gc=False):
     late: tuple[int, ...] | UnsetType = UNSET
 
 
-def describe_running(versions: Iterable[int], wanted: int) -> str:
-    """Return which versions really run, given those of the replicas and the one that came back."""
+def describe_running(versions: Iterable[int], restored: int, wanted: int) -> str:
+    """Return which ``versions`` really run while ``wanted`` replicas go back to version ``restored``."""
     counts = Counter(versions)
-    if counts.keys() <= {wanted}:
-        return f"version {wanted} {'is still running' if counts else 'is not running either'}"
+    if counts.keys() <= {restored} or counts[restored] >= wanted:
+        return f"version {restored} {'is still running' if counts else 'is not running either'}"
     return ", ".join(
         f"version {version} runs on {count} replica{'s' * (count > 1)}"
         for version, count in sorted(counts.items())

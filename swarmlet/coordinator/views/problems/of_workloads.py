@@ -234,7 +234,7 @@ def _of_update(cluster: ClusterState, row: WorkloadRecord, workload: AffectedWor
     rollout, records = row.rollout, cluster.latest(row.workload_id).values()
     versions = [one.version for one in records if is_well(one, row.spec, cluster.nodes.get(one.node_uid))]
     has_gone_back = versions and row.version != rollout.failed
-    serves = f"; {describe_running(versions, row.version)}" if has_gone_back else ""
+    serves = f"; {describe_running(versions, row.version, row.wanted)}" if has_gone_back else ""
     culprit = cause_of(rollout).other
     return Symptom(
         f"update:{row.workload_id}:{rollout.failed}",
