@@ -11,6 +11,7 @@ from msgspec import UNSET
 
 from swarmlet.coordinator.api.api_switch import ApiSwitch
 from swarmlet.coordinator.api.https_setup import ApiWish
+from swarmlet.coordinator.apps.registry import Registry
 from swarmlet.coordinator.authority.keys import Keys
 from swarmlet.coordinator.authority.leaf import Leaf
 from swarmlet.coordinator.content_store import Content
@@ -128,6 +129,8 @@ class Wiring:
         self.outbox = Outbox()
         self.data_keys, self.keep_keys = keys.data, keys.files.keep_data_keys
         self.cluster = cluster = ClusterState(snapshot.cluster, keys.data, is_here)
+        if snapshot.cluster.keeps_apps:
+            cluster.load_apps(Registry(snapshot.apps, snapshot.instances))
         cluster.load(
             (*snapshot.past_keepers, *snapshot.nodes),
             snapshot.workloads,

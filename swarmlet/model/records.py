@@ -7,6 +7,7 @@ and their values from garbage collection.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final, NewType
 
 import msgspec
 from msgspec import UNSET, UnsetType
@@ -21,6 +22,10 @@ from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import ClosedEnv, WorkloadSpec
 
+#: The id of one copy of an app (``coordinator/apps/records.py``).
+InstanceId = NewType("InstanceId", str)
+NO_INSTANCE: Final = InstanceId("")
+
 
 class ClusterRecord(msgspec.Struct, frozen=True, gc=False):
     """The cluster itself: public facts only."""
@@ -33,6 +38,7 @@ class ClusterRecord(msgspec.Struct, frozen=True, gc=False):
     created_ms: int
     pairing: bool = False  # devices without a token may ask to be approved
     dashboard: str = ""  # the domain at which the proxy serves the dashboard
+    keeps_apps: bool = False  # false in a store from 0.4.0, until its apps are adopted
 
 
 class TokenRecord(msgspec.Struct, frozen=True, gc=False):
@@ -111,6 +117,12 @@ class WorkloadRecord(msgspec.Struct, frozen=True, gc=False):
     env: ClosedEnv | None = None
     version: int = 1
     rollout: Rollout = Rollout()
+    instance_id: InstanceId = NO_INSTANCE  # read it with ``instance``
+
+    @property
+    def instance(self) -> InstanceId:
+        """The instance that it belongs to; that of an app from 0.4.0 is named after the app."""
+        return self.instance_id or InstanceId(self.spec.app and f"adopted/{self.spec.app}")
 
     @property
     def numbers(self) -> Sequence[int]:

@@ -12,6 +12,7 @@ from typing import Annotated
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from swarmlet.model.app_source import AppSource
 from swarmlet.model.membership import Availability
 from swarmlet.model.names import LABEL_KEY, LABEL_VALUE
 from swarmlet.model.pulls import Finding
@@ -191,6 +192,9 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     ``copies`` are made before the workloads change. That may take long, so only a dry run and
     ``POST /v1/deployments/copies`` accept them.
+
+    ``source`` is the project with the files. If the app is only ``named_by_folder``, the request is refused
+    while the app of that name comes from another project.
     """
 
     workloads: Annotated[tuple[SubmitRequest, ...], limits(max_length=MOST_WORKLOADS)]
@@ -214,6 +218,8 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     idle: Annotated[tuple[Name, ...], limits(max_length=MOST_WORKLOADS)] | UnsetType = UNSET
     privileged: Annotated[bool, limits(flag="--privileged")] | UnsetType = UNSET
     copies: Annotated[tuple[FolderCopy, ...], limits(max_length=200)] | UnsetType = UNSET
+    source: AppSource | UnsetType = UNSET
+    named_by_folder: bool | UnsetType = UNSET
 
 
 class ScaleRequest(msgspec.Struct, frozen=True, kw_only=True):

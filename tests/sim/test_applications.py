@@ -176,7 +176,10 @@ class Application:
         return not self.brain.cluster.rolling
 
     def rows(self) -> dict:
-        return {row.spec.name: row for row in Dependencies(self.brain.cluster, "app").members}
+        return {
+            row.spec.name: row
+            for row in Dependencies(self.brain.cluster, self.brain.cluster.apps.find_instance("app")).members
+        }
 
     def reasons(self) -> str:
         latest = self.brain.cluster.latest
@@ -373,7 +376,7 @@ def test_no_version_that_never_ran_may_skip_a_failed_task_at_any_step(monkeypatc
 
         def apply_and_look(command):
             result, web = apply(command), app.rows()["web"]
-            order = Dependencies(app.brain.cluster, "app").start_order
+            order = Dependencies(app.brain.cluster, app.brain.cluster.apps.find_instance("app")).start_order
             versions = range(1, web.rollout.newest + 1)
             allowed.update(number for number in versions if order(replace(web, version=number)).met)
             return result

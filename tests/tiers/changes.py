@@ -49,6 +49,7 @@ SOURCES = {
     "swarmlet/config": "node",
     "swarmlet/coordinator": "coordinators",
     "swarmlet/coordinator/api": "dashboard commands",
+    "swarmlet/coordinator/apps": "deploy data upgrade",
     "swarmlet/coordinator/authority": "joining coordinators",
     "swarmlet/coordinator/control": "deploy commands",
     "swarmlet/coordinator/control/offsite": "data",

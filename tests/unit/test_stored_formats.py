@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import shutil
 import tarfile
 from collections.abc import Callable
@@ -41,7 +42,7 @@ from swarmlet.coordinator.store.receivers import notices, receivers
 from swarmlet.coordinator.store.replicated_writer import Listener, Role
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.coordinator.store.sqlite import Store
-from swarmlet.coordinator.store.work_commands import Deploy
+from swarmlet.coordinator.store.work_commands import AdoptApps, Deploy
 from swarmlet.identity.store import Vault
 from swarmlet.link.network_messages import Backend, Member, NodePort, Route
 from swarmlet.mesh.removals import FILE, Removals
@@ -64,6 +65,7 @@ from swarmlet.workloads.persistence.verified_backups import VerifiedBackups
 from swarmlet.workloads.persistence.volume_notes import About, Notes
 from swarmlet.workloads.resources.single_files import Note, read_note
 from tests import trees
+from tests.fakes.history import Bench
 
 RELEASED = Path(__file__).parents[1] / "released"
 SAMPLE = RELEASED / "store-3.tar.gz"
@@ -275,6 +277,33 @@ def test_a_database_of_format_22_has_the_clients_of_a_port_and_the_mark_of_a_res
     assert web.rollout.restored.version == 1
     again = restore_backup(str(tmp_path / "backup.tar"), tmp_path / "again", lambda: b"a made-up sample")
     assert again.manifest.names == ("cluster.example.com",)
+
+
+def test_a_database_of_format_23_has_an_app_with_its_source_names_and_workloads(tmp_path: Path) -> None:
+    found = restored("store-23", tmp_path)
+    (app,), (instance,) = found.apps, found.instances
+    assert (app.name, app.names) == ("shop", {"web": "web", "store": "db"})
+    assert app.source.repository == "git.example.com/team/shop"
+    assert instance.workloads == {
+        row.spec.own_name: row.workload_id for row in found.workloads if not row.stopping
+    }
+    assert {row.instance for row in found.workloads} == {instance.instance_id}
+
+
+@pytest.mark.parametrize("sample", [f"store-{number}" for number in (3, 4, 6, 7, 9, 10, *range(13, 23))])
+def test_the_apps_of_each_earlier_format_are_adopted_and_no_workload_changes(sample, tmp_path: Path) -> None:
+    before = restored(sample, tmp_path)
+    with contextlib.closing(Bench(tmp_path / "cluster/cluster.db")) as store:
+        assert store.do(AdoptApps(at_ms=1, actor="coordinator")).changed
+        after = queries.snapshot(store.db)
+    assert (after.workloads, after.assignments, after.generations) == (
+        before.workloads,
+        before.assignments,
+        before.generations,
+    )
+    assert {app.name for app in after.apps} == {row.spec.app for row in before.workloads} - {""}
+    latest = {key for instance in after.instances for key in instance.workloads.values()}
+    assert latest >= {row.workload_id for row in before.workloads if row.spec.app and not row.stopping}
 
 
 def test_a_coordinator_remembers_its_names_for_its_backups(tmp_path: Path) -> None:

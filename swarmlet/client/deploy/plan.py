@@ -102,6 +102,11 @@ def plan(
     if bundle.project and (written := bundle.project.overridden_name):
         _refuse_second_name(source.facts, written, bundle.requests[0].app)
     request = folder_volumes.overwriting(bundle.requests[0], options.overwrite)
+    if bundle.project:
+        from swarmlet.client.deploy.project_source import find_source  # noqa: PLC0415 - for Compose files alone
+
+        by_folder = bundle.project.is_named_by_folder
+        request = replace(request, source=find_source(uploads.folder), named_by_folder=by_folder or UNSET)
     if options.use_shared:
         from swarmlet.client.deploy import shared_folders  # noqa: PLC0415 - once for each application
 
@@ -173,6 +178,13 @@ def _deploy_file(plan: Plan, follow: Follow | None, *, dry_run: bool) -> Deploym
     request = _prepared(plan, replace(plan.requests[0], dry_run=dry_run))
     if plan.node is not None and not dry_run:
         plan.node.permit(request, plan.uploads.folder)
+    if (
+        not dry_run
+        and plan.adoption is None
+        and (changed := kept_secrets.changed(plan.api, plan.bundle.secrets))
+    ):
+        # A deployment that is refused must leave the secrets of the running app alone.
+        plan.api.deployments.apply(replace(request, dry_run=True, new_secrets=changed, pull=UNSET))
     kept_secrets.keep(plan.api, {} if dry_run else plan.bundle.secrets)
     if request.copies:
         from swarmlet.client.deploy import shared_folders  # noqa: PLC0415 - as above

@@ -73,6 +73,7 @@ async def _found(directory: Path, name: str, clock: Clock) -> ClusterRecord:
                 intermediate=authority.intermediate,
                 token_kid=key.kid,
                 token_key=key.public_key,
+                keeps_apps=True,
             )
         )
         founded = await store.read(queries.cluster)

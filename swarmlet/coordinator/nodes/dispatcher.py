@@ -30,12 +30,13 @@ from swarmlet.coordinator.host.time_zones import scheduled
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.daemon_homes import is_health_awaited, list_awaited
 from swarmlet.coordinator.state.dependencies import Dependencies
+from swarmlet.coordinator.state.instances import list_unstopped
 from swarmlet.coordinator.state.kept_containers import hands_over, keeps_container
 from swarmlet.coordinator.store.apply.recovery import has_lineage
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
 from swarmlet.model.agent_facts import UNISOLATED
 from swarmlet.model.assignment_size import PART_BYTES, fits, size_of
-from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.records import AssignmentRecord, InstanceId, WorkloadRecord
 from swarmlet.model.spec import AwaitedDaemon, ImageHealth, Mode, StartOrder
 from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.workload import Assignment, Lineage, host_paths, published_targets, with_digests
@@ -130,7 +131,8 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
         published=published_targets(stored) or UNSET,
         kept=stored.logs is not None or UNSET,
         at_once=UNSET if member is None else tasks_at_once(member[1].facts),
-        siblings=_list_siblings(cluster, record.node_uid, stored.app) or UNSET,
+        siblings=_list_siblings(cluster, record.node_uid, cluster.workloads[record.workload_id].instance)
+        or UNSET,
         host_paths=host_paths(stored) or UNSET,
         file_capabilities=(stored.container and stored.container.file_capabilities) or UNSET,
         engine_privileges=bool(stored.privileges) or UNSET,
@@ -140,11 +142,11 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
     )
 
 
-def _list_siblings(cluster: ClusterState, node_uid: str, app: str) -> tuple[str, ...]:
+def _list_siblings(cluster: ClusterState, node_uid: str, instance_id: InstanceId) -> tuple[str, ...]:
     """Return the names of an app's workloads, if the node needs them because it cannot isolate processes."""
-    if not app or UNISOLATED not in cluster.agent_of(node_uid).facts:
+    if not instance_id or UNISOLATED not in cluster.agent_of(node_uid).facts:
         return ()
-    return tuple(sorted(row.spec.name for row in Dependencies(cluster, app).members))
+    return tuple(sorted(row.spec.name for row in list_unstopped(cluster, instance_id)))
 
 
 def _trace_lineage(row: WorkloadRecord, version: int) -> Lineage | UnsetType:
@@ -160,19 +162,21 @@ def _with_order(
     cluster: ClusterState,
     assignment: Assignment,
     record: AssignmentRecord,
-    application: Callable[[str], Dependencies],
+    application: Callable[[InstanceId], Dependencies],
 ) -> Assignment:
     """Return an assignment with its ``order``, if it has a place in the order of its application."""
     if assignment.stop:
         return assignment
     spec, order = cluster.version(record.workload_id, record.version).spec, None
+    workload = cluster.workloads[record.workload_id]
     if spec.together and (spec.together.after or spec.together.image_health):
-        row = replace(cluster.workloads[record.workload_id], spec=spec, version=record.version)
-        order = application(spec.app).start_order(row)
+        order = application(workload.instance).start_order(
+            replace(workload, spec=spec, version=record.version)
+        )
     elif spec.mode is Mode.DAEMON and spec.app:
-        order = StartOrder(image_health=ImageHealth() if is_health_awaited(cluster, spec) else None)
+        order = StartOrder(image_health=ImageHealth() if is_health_awaited(cluster, workload) else None)
     if spec.after:
-        rows = list_awaited(cluster, spec, record.node_uid)
+        rows = list_awaited(cluster, workload.instance, spec, record.node_uid)
         awaited = {row.spec.own_name: AwaitedDaemon(row.spec.name, when) for row, when in rows}
         order = replace(order or StartOrder(), daemons=awaited)
     if order is None:

@@ -8,7 +8,7 @@ volume gets no new node: its backup may come to any.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable
 from functools import reduce
 from typing import NamedTuple, TypeVar
 
@@ -20,11 +20,11 @@ from swarmlet.coordinator.scheduling.candidates import Candidates, Pick
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import list_unstopped
 from swarmlet.coordinator.state.lost_volumes import loss_of, why_lost
-from swarmlet.coordinator.state.names import is_earlier_run
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.membership import PAST, Availability, NodeState
-from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.records import InstanceId, NodeRecord, WorkloadRecord
 from swarmlet.model.workload import NO_PORTS, Resources, WorkloadSpec
 
 _Number = TypeVar("_Number", int, float)
@@ -57,29 +57,29 @@ class Applications:
     def __init__(self, cluster: ClusterState, pool: NodePool) -> None:
         self._cluster = cluster
         self._pool = pool
-        self._chosen: dict[str, AppPlacement] = {}
+        self._chosen: dict[InstanceId, AppPlacement] = {}
 
     def seat(self, workload: WorkloadRecord) -> AppPlacement | None:
         """Return the node for a workload; ``None`` when it may run anywhere."""
-        app = workload.spec.app
+        app, instance = workload.spec.app, workload.instance
         if not workload.spec.together:
             return None
-        if app not in self._chosen:
-            members = list(members_of(self._cluster, app))
-            self._chosen[app] = current_seat(self._cluster, app, members) or self._best(app, members)
-        return self._chosen[app]
+        if instance not in self._chosen:
+            members = members_of(self._cluster, instance)
+            self._chosen[instance] = current_seat(self._cluster, app, members) or self._best(app, members)
+        return self._chosen[instance]
 
-    def elsewhere(self, app: str) -> AppPlacement | None:
+    def elsewhere(self, workload: WorkloadRecord) -> AppPlacement | None:
         """Return another node for an application without data, all of whose workloads have new versions."""
-        members = list(members_of(self._cluster, app))
+        members = members_of(self._cluster, workload.instance)
         if homes_of(self._cluster, members) or not all(
             _is_unstarted(self._cluster, item) for item in members
         ):
             return None
-        seat = self._best(app, members)
+        seat = self._best(workload.spec.app, members)
         if seat.node is None:
             return None
-        self._chosen[app] = seat
+        self._chosen[workload.instance] = seat
         return seat
 
     def _best(self, app: str, members: Collection[WorkloadRecord]) -> AppPlacement:
@@ -103,12 +103,9 @@ def runs_on(app: str) -> str:
     return f"all of the app {app} must run together on"
 
 
-def members_of(cluster: ClusterState, app: str) -> Iterator[WorkloadRecord]:
-    """Yield the workloads of an application that run together, without earlier runs of its tasks."""
-    for workload_id in cluster.names.of_app(app):
-        workload = cluster.workloads[workload_id]
-        if workload.spec.together and not workload.stopping and not is_earlier_run(cluster, workload):
-            yield workload
+def members_of(cluster: ClusterState, instance_id: InstanceId) -> list[WorkloadRecord]:
+    """Return the workloads of an instance that run together, without earlier runs of its tasks."""
+    return [row for row in list_unstopped(cluster, instance_id) if row.spec.together]
 
 
 def current_seat(cluster: ClusterState, app: str, members: Collection[WorkloadRecord]) -> AppPlacement | None:

@@ -62,7 +62,7 @@ def prospect_of(cluster: ClusterState, workload: WorkloadRecord) -> Prospect:
     """Return what a replica of ``workload`` waits for if cluster and workload stay as they are."""
     if names_error(workload.pending_reason, LOST):
         return Prospect(WaitsFor.CHANGE)  # the reason names the ways out
-    members = [*members_of(cluster, workload.spec.app)] if workload.spec.together else []
+    members = members_of(cluster, workload.instance) if workload.spec.together else []
     tied = [*filter(_may_be_tied, members or [workload])]
     shared = SharedVolumes(cluster)
     homes = (shared.of(row, replica).node for row in tied for replica in row.numbers)
@@ -115,7 +115,7 @@ def _placement_demand(
     home, together = shared.of(workload, missing)
     if home is not None:
         return demand_of(pinned_to(spec, home)), may_return(workload, home)
-    members = [*members_of(cluster, spec.app)] if spec.together or together else []
+    members = members_of(cluster, workload.instance) if spec.together or together else []
     if not members:
         return demand_of(spec), False
     seat = current_seat(cluster, spec.app, members)

@@ -253,17 +253,19 @@ class _Planner:
 
     def _goes_back(self, workload: WorkloadRecord) -> bool:
         """Return whether this plan takes back a deployment of a workload's application."""
-        app = workload.spec.app
+        instance = workload.instance
         if not workload.may_be_rolled_back:
             return False
-        if (key := app or workload.workload_id) not in self._reverts:
-            application = self._dependencies(app) if app else Dependencies(self._cluster, app, workload)
+        if (key := instance or workload.workload_id) not in self._reverts:
+            application = (
+                self._dependencies(instance) if instance else Dependencies(self._cluster, instance, workload)
+            )
             self._reverts[key] = revert_of(application, self._successors.observed, self._context.now_ms)
         return self._reverts[key] is not None
 
     def _is_withheld(self, workload: WorkloadRecord) -> bool:
         return application_order.may_be_withheld(self._cluster, workload) and bool(
-            application_order.why_withheld(self._dependencies(workload.spec.app), workload)
+            application_order.why_withheld(self._dependencies(workload.instance), workload)
         )
 
     def _place_elsewhere(self, workload: WorkloadRecord) -> None:

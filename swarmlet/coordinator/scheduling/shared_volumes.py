@@ -8,7 +8,7 @@ from typing import NamedTuple
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
-from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.records import InstanceId, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import owners
 
@@ -30,9 +30,9 @@ def groups_of(rows: Iterable[WorkloadRecord]) -> list[list[Member]]:
     return list({id(group): group for group in by_owner.values()}.values())
 
 
-def rows_of(cluster: ClusterState, app: str) -> list[WorkloadRecord]:
-    """Return the workloads of an application that have volumes."""
-    rows = map(cluster.workloads.__getitem__, sorted(cluster.names.of_app(app)))
+def rows_of(cluster: ClusterState, instance_id: InstanceId) -> list[WorkloadRecord]:
+    """Return the workloads of an instance that have volumes."""
+    rows = map(cluster.workloads.__getitem__, sorted(cluster.names.of_instance(instance_id)))
     return [row for row in rows if row.spec.volumes]
 
 
@@ -62,7 +62,7 @@ class SharedVolumes:
 
     def __init__(self, cluster: ClusterState) -> None:
         self._cluster = cluster
-        self._groups: dict[str, Mapping[tuple[str, int], Sequence[Member]]] = {}
+        self._groups: dict[InstanceId, Mapping[tuple[str, int], Sequence[Member]]] = {}
         #: The node that this plan has chosen for each group, by the group's identity.
         self._chosen: dict[int, NodeRecord] = {}
 
@@ -86,14 +86,14 @@ class SharedVolumes:
             self._chosen.setdefault(id(group), self._cluster.nodes[node_uid])
 
     def _group(self, workload: WorkloadRecord, replica: int) -> Sequence[Member]:
-        app = workload.spec.app
-        if not (app and workload.spec.volumes):
+        instance = workload.instance
+        if not (instance and workload.spec.volumes):
             return ()
-        if app not in self._groups:
-            rows = rows_of(self._cluster, app)
+        if instance not in self._groups:
+            rows = rows_of(self._cluster, instance)
             is_shared = any(volume.of for row in rows for volume in row.spec.volumes)
             groups = (group for group in (groups_of(rows) if is_shared else ()) if group[1:])
-            self._groups[app] = {
+            self._groups[instance] = {
                 (row.workload_id, number): group for group in groups for row, number in group
             }
-        return self._groups[app].get((workload.workload_id, replica), ())
+        return self._groups[instance].get((workload.workload_id, replica), ())

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.scheduling.colocation import members_of
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import Sidecar
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import find_latest
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live, is_well
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Phase, Rollout
@@ -22,24 +23,25 @@ from swarmlet.model.rollout import EXCHANGING, Phase, Rollout
 
 def main_of(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadRecord | None:
     """Return the main workload of a sidecar, unless that was stopped."""
-    spec = workload.spec
-    ids = cluster.names.of(spec.app, spec.sidecar_of) if spec.sidecar_of else ()
-    return next((row for row in map(cluster.workloads.__getitem__, ids) if not row.stopping), None)
+    name = workload.spec.sidecar_of
+    main = find_latest(cluster, workload.instance, name) if name else None
+    return None if main is None or main.stopping else main
 
 
 def sidecars_of(cluster: ClusterState, workload: WorkloadRecord) -> Iterator[WorkloadRecord]:
     """Yield the sidecars of a workload."""
     spec = workload.spec
-    members = members_of(cluster, spec.app) if spec.together else ()
+    members = members_of(cluster, workload.instance) if spec.together else ()
     return (member for member in members if member.spec.sidecar_of == spec.own_name)
 
 
 def with_pods(cluster: ClusterState, workload_ids: Iterable[str]) -> set[str]:
     """Return the ids of some workloads, with those of their sidecars and main workloads."""
     ids = set(workload_ids)
-    apps = {row.spec.app for row in map(cluster.workloads.get, ids) if row and row.spec.together}
-    for sidecar in (row for app in apps for row in members_of(cluster, app) if row.spec.sidecar_of):
-        pair = {sidecar.workload_id, *cluster.names.of(sidecar.spec.app, sidecar.spec.sidecar_of)}
+    instances = {row.instance for row in map(cluster.workloads.get, ids) if row and row.spec.together}
+    for sidecar in (row for key in instances for row in members_of(cluster, key) if row.spec.sidecar_of):
+        main = find_latest(cluster, sidecar.instance, sidecar.spec.sidecar_of)
+        pair = {row.workload_id for row in (sidecar, main) if row}
         if not pair.isdisjoint(ids):
             ids |= pair
     return ids

@@ -27,7 +27,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.lost_volumes import loss_of, loss_on, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, Replicas, is_live, is_well
-from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
+from swarmlet.model.records import AssignmentRecord, InstanceId, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
@@ -65,11 +65,11 @@ class Successors:
             seen=replicas.seen,
             closing=follows_update(cluster, workload),
             has_data=has_volumes or bool(spec.together and spec.together.after),
-            served_ms=_served_ms(cluster, spec),
+            served_ms=_served_ms(cluster, workload),
             sidecars=latest_sidecars(cluster, workload),
             listening=cluster.listening,
             silent_ms=self.context.silent_ms,
-            needs_on=partial(find_needs, cluster, spec, self.context.now_ms) if spec.after else None,
+            needs_on=partial(find_needs, cluster, workload, self.context.now_ms) if spec.after else None,
         )
 
     def spec_of(self, record: AssignmentRecord) -> WorkloadSpec:
@@ -200,7 +200,7 @@ class _Room:
         # An application leaves only a node that would take the earlier version back.
         earlier = demand_of(self._successors.spec_of(record))
         may_leave = self._refusal(seat.node, record, earlier) is None
-        other = self._successors.applications.elsewhere(self._workload.spec.app) if may_leave else None
+        other = self._successors.applications.elsewhere(self._workload) if may_leave else None
         if other is None or other.node is None or self._refusal(other.node, record):
             return _no_fit(seat.why_not(refusal).reason)
         return Successor(other.node.node_uid)
@@ -241,7 +241,7 @@ class _Room:
         if not (workload.spec.kind.needs_engine and self._cluster.has_said_hello(node_uid)):
             return Successor(node_uid)
         own = self._image_of(workload, node_uid)
-        members = members_of(self._cluster, workload.spec.app) if workload.spec.together else ()
+        members = members_of(self._cluster, workload.instance) if workload.spec.together else ()
         others = [
             self._image_of(row, node_uid)
             for row in members
@@ -277,12 +277,13 @@ def _no_fit(reason: str) -> Successor:
     return Successor(obstacle=Obstacle.NO_FIT, reason=reason)
 
 
-def _served_ms(cluster: ClusterState, spec: WorkloadSpec) -> int | None:
+def _served_ms(cluster: ClusterState, workload: WorkloadRecord) -> int | None:
     """Return since when all that a workload waits for at its start is healthy; ``None`` while one is not."""
+    spec = workload.spec
     if not spec.together or not spec.together.after:
         return 0
     times_ms = [0]
-    for record in _needed(cluster, spec.app, spec.together.after):
+    for record in _needed(cluster, workload.instance, spec.together.after):
         its_spec = cluster.version(record.workload_id, record.version).spec
         if not is_well(record, its_spec, cluster.nodes.get(record.node_uid)):
             return None
@@ -290,9 +291,11 @@ def _served_ms(cluster: ClusterState, spec: WorkloadSpec) -> int | None:
     return max(times_ms)
 
 
-def _needed(cluster: ClusterState, app: str, names: Iterable[str]) -> Iterator[AssignmentRecord]:
+def _needed(
+    cluster: ClusterState, instance_id: InstanceId, names: Iterable[str]
+) -> Iterator[AssignmentRecord]:
     """Yield the replicas of the workloads of an application that have these names, unless they are done."""
-    for member in Dependencies(cluster, app).members:
+    for member in Dependencies(cluster, instance_id).members:
         if member.spec.together and not set(names).isdisjoint(member.spec.together.names):
             records = map(cluster.latest(member.workload_id).get, member.numbers)
             yield from (

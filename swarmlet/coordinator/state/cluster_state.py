@@ -13,6 +13,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.adoption import adopt_apps
+from swarmlet.coordinator.apps.registry import Registry
 from swarmlet.coordinator.feasibility.conditions import Conditions
 from swarmlet.coordinator.feasibility.facts import Usage, facts_of
 from swarmlet.coordinator.feasibility.groups import Groups, NodeRef
@@ -149,6 +151,7 @@ class ClusterState:
         #: The nodes that have the volumes of each workload.
         self.homes = Homes()
         self.names = WorkloadNames()
+        self._apps = Registry()
         #: Workloads with a waiting replica.
         self.waiting = Waiting()
         self._dirty_workloads: set[str] = set()
@@ -164,7 +167,23 @@ class ClusterState:
         """The state of the whole cluster, of which this may be a section."""
         return self
 
+    @property
+    def apps(self) -> Registry:
+        """The apps and instances of the whole cluster.
+
+        Until the store keeps them (``control/app_adoption.py``), they are worked out from the workloads.
+        """
+        return self.whole._apps  # noqa: SLF001 - of this class
+
+    @property
+    def _derives_apps(self) -> bool:
+        return self.whole is self and not self.cluster.keeps_apps
+
     # ---- updates
+
+    def load_apps(self, registry: Registry) -> None:
+        """Take the stored records of all apps, and follow the store from now on."""
+        self.cluster, self._apps = replace(self.cluster, keeps_apps=True), registry
 
     def load(
         self,
@@ -178,6 +197,8 @@ class ClusterState:
             self.put_version(version)
         for workload in workloads:
             self.put_workload(workload)
+        if self._derives_apps:
+            self._apps = adopt_apps(self.workloads.values())
         for node in nodes:
             self.put_node(node)
         for assignment in sorted(assignments, key=lambda record: record.state_since_ms):
@@ -217,8 +238,8 @@ class ClusterState:
         """Yield the workloads with these names and the rest of their applications, if they may wait."""
         for name in names:
             own_ids = set(self.names.named(name))
-            apps = {self.workloads[workload_id].spec.app for workload_id in own_ids} - {""}
-            for workload_id in own_ids.union(*map(self.names.of_app, apps)):
+            instances = {self.workloads[workload_id].instance for workload_id in own_ids}
+            for workload_id in own_ids.union(*map(self.names.of_instance, instances)):
                 if workload_id in self.waiting or name in self.homes.lost():
                     yield workload_id
 
@@ -315,7 +336,7 @@ class ClusterState:
         self.workloads[workload.workload_id] = workload
         self.homes.put_workload(workload)
         if before is None:
-            self.names.put(workload)
+            self._index_new(workload)
         if before is not None and before.version != workload.version:
             self._versions.setdefault(workload.workload_id, {})[before.version] = VersionRecord(
                 workload.workload_id, before.version, before.spec, before.env
@@ -343,6 +364,11 @@ class ClusterState:
             self._dirty_workloads.add(workload.workload_id)
         elif workload.spec.together and bool(before.pending_reason) != bool(workload.pending_reason):
             self._dirty_workloads.add(workload.workload_id)  # its sidecars say whether they wait for it
+
+    def _index_new(self, workload: WorkloadRecord) -> None:
+        self.names.put(workload)
+        if workload.instance and self._derives_apps:
+            self._apps.enter(workload.instance, workload.workload_id, workload.spec)
 
     def put_assignment(self, record: AssignmentRecord) -> None:
         """Store an assignment's record.
@@ -433,6 +459,8 @@ class ClusterState:
         if workload is not None:
             self.homes.drop_workload(workload)
             self.names.drop(workload)
+        if workload is not None and self._derives_apps:
+            self._apps.forget(workload)
         for version in (*self._versions.pop(workload_id, {}), 0 if workload is None else workload.version):
             self._unsealed_specs.pop((workload_id, version), None)
             self._node_specs.pop((workload_id, version), None)

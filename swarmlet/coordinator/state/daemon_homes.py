@@ -7,7 +7,8 @@ from collections.abc import Iterator
 from swarmlet.coordinator.feasibility.facts import Demand, at_best, demand_of
 from swarmlet.coordinator.feasibility.filters import barred, unmet
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
+from swarmlet.coordinator.state.instances import list_latest, list_unstopped
+from swarmlet.model.records import AssignmentRecord, InstanceId, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Condition, Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.workload import WorkloadSpec
@@ -46,18 +47,12 @@ def belongs_on(cluster: ClusterState, row: WorkloadRecord, node_uid: str) -> boo
     return unmet(demand.constraints, node) is None and would_fit(cluster, demand, node)
 
 
-def list_members(cluster: ClusterState, app: str) -> Iterator[WorkloadRecord]:
-    """Yield the workloads of an application that were not stopped."""
-    rows = map(cluster.workloads.__getitem__, cluster.names.of_app(app))
-    return (row for row in rows if not row.stopping)
-
-
 def list_awaited(
-    cluster: ClusterState, spec: WorkloadSpec, node_uid: str
+    cluster: ClusterState, instance_id: InstanceId, spec: WorkloadSpec, node_uid: str
 ) -> Iterator[tuple[WorkloadRecord, Condition]]:
     """Yield the daemons that a workload waits for on a node, each with its condition."""
     after = spec.after or {}
-    for row in list_members(cluster, spec.app) if after else ():
+    for row in list_unstopped(cluster, instance_id) if after else ():
         if row.spec.own_name not in after or not belongs_on(cluster, row, node_uid):
             continue
         # A node forgets a replica that has run to its end.
@@ -66,7 +61,7 @@ def list_awaited(
             yield row, after[row.spec.own_name]
 
 
-def is_health_awaited(cluster: ClusterState, daemon: WorkloadSpec) -> bool:
+def is_health_awaited(cluster: ClusterState, daemon: WorkloadRecord) -> bool:
     """Return whether a workload waits until a daemon is healthy; a stopped one may start after it."""
-    waits = (cluster.workloads[key].spec.after or {} for key in cluster.names.of_app(daemon.app))
-    return any(after.get(daemon.own_name) is Condition.HEALTHY for after in waits)
+    waits = (row.spec.after or {} for row in list_latest(cluster, daemon.instance))
+    return any(after.get(daemon.spec.own_name) is Condition.HEALTHY for after in waits)

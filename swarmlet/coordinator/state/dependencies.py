@@ -11,9 +11,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import is_over, oldest_first
+from swarmlet.coordinator.state.instances import list_history
+from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF
-from swarmlet.model.records import AssignmentRecord, WorkloadRecord
+from swarmlet.model.records import AssignmentRecord, InstanceId, WorkloadRecord
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Condition, StartOrder, Together
 from swarmlet.model.states import AssignmentState
@@ -29,14 +30,16 @@ class Dependency(NamedTuple):
 
 
 class Dependencies:
-    """The workloads of one application that run together; each run of a task is a workload of its own.
+    """The workloads of one instance that run together; each run of a task is a workload of its own.
 
     A workload without an application is ``alone``.
     """
 
-    def __init__(self, cluster: ClusterState, app: str, alone: WorkloadRecord | None = None) -> None:
+    def __init__(
+        self, cluster: ClusterState, instance_id: InstanceId, alone: WorkloadRecord | None = None
+    ) -> None:
         self.cluster = cluster
-        rows = [alone] if alone else oldest_first(cluster, app)
+        rows = [alone] if alone else list_history(cluster, instance_id)
         #: The newest workload of each name that was not stopped, also of those that run apart.
         self.members = list({row.spec.name: row for row in rows if not row.stopping}.values())
         self._by_name: defaultdict[str, list[WorkloadRecord]] = defaultdict(list)

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.discovery.mdns import LocalName
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import find_latest
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.replicas import is_well
 from swarmlet.coordinator.state.targets import Backend, Target, TargetKind, serves
@@ -100,8 +101,8 @@ def stopped_claimants(cluster: ClusterState, workload_ids: Iterable[str]) -> lis
     """
 
     def has_successor(row: WorkloadRecord) -> bool:
-        others = map(cluster.workloads.__getitem__, cluster.names.of(row.spec.app, row.spec.own_name))
-        return any(other.created_ms > row.created_ms or not is_over(cluster, other) for other in others)
+        latest = find_latest(cluster.whole, row.instance, row.spec.own_name)
+        return latest is not None and latest.workload_id != row.workload_id
 
     rows = filter(None, map(cluster.workloads.get, workload_ids))
     stopped = (row for row in rows if row.stopping and row.spec.domains and row.spec.app and not row.spec.pod)

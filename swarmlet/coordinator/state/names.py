@@ -9,12 +9,13 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
-from itertools import count
+from itertools import chain, count
 from typing import TYPE_CHECKING
 
+from swarmlet.coordinator.state.instances import find_latest
 from swarmlet.coordinator.state.workload_status import state_of
 from swarmlet.model.names import to_node_name, with_number
-from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.records import InstanceId, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import FINISHED, WorkloadState
 from swarmlet.model.workload import WorkloadSpec
@@ -31,6 +32,7 @@ class WorkloadNames:
         self._own: defaultdict[str, defaultdict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
         self._unique: defaultdict[str, set[str]] = defaultdict(set)
         self._apps: defaultdict[str, set[str]] = defaultdict(set)
+        self._instances: defaultdict[str, set[str]] = defaultdict(set)
 
     def put(self, workload: WorkloadRecord) -> None:
         """Add a workload; its names never change."""
@@ -38,6 +40,7 @@ class WorkloadNames:
         self._own[spec.own_name][spec.app].add(workload.workload_id)
         self._unique[spec.name].add(workload.workload_id)
         self._apps[spec.app].add(workload.workload_id)
+        self._instances[workload.instance].add(workload.workload_id)
 
     def drop(self, workload: WorkloadRecord) -> None:
         """Remove a workload."""
@@ -47,6 +50,7 @@ class WorkloadNames:
             del self._own[spec.own_name]
         _discard(self._unique, spec.name, workload.workload_id)
         _discard(self._apps, spec.app, workload.workload_id)
+        _discard(self._instances, workload.instance, workload.workload_id)
 
     def named(self, name: str) -> frozenset[str]:
         """Return the ids of all workloads with this unique name."""
@@ -55,6 +59,10 @@ class WorkloadNames:
     def of_app(self, app: str) -> frozenset[str]:
         """Return the ids of all workloads of an application."""
         return frozenset(self._apps.get(app, ()))
+
+    def of_instance(self, instance_id: InstanceId) -> frozenset[str]:
+        """Return the ids of all workloads of one instance of an application."""
+        return frozenset(self._instances.get(instance_id, ()) if instance_id else ())
 
     def of(self, app: str, own_name: str) -> frozenset[str]:
         """Return the ids of all workloads that have a name within an application."""
@@ -96,7 +104,10 @@ def has_failed(cluster: ClusterState, workload: WorkloadRecord) -> bool:
 
 
 def is_replaced(cluster: ClusterState, workload: WorkloadRecord) -> bool:
-    """Return whether a newer workload has the name of this one."""
+    """Return whether a newer workload has taken the place of this one in its instance, or else its name."""
+    if workload.instance:
+        latest = find_latest(cluster.whole, workload.instance, workload.spec.own_name)
+        return latest is None or latest.workload_id != workload.workload_id
     others = filter(None, map(cluster.workloads.get, cluster.names.named(workload.spec.name)))
     return any(other.created_ms > workload.created_ms for other in others)
 
@@ -145,34 +156,25 @@ def meant(cluster: ClusterState, reference: str) -> list[WorkloadRecord]:
 
 
 def unique_name(cluster: ClusterState, app: str, own_name: str) -> str:
-    """Return the name in the cluster for a workload of an application.
-
-    It keeps the name that it had before, and gets none that another workload has or left volumes under.
-    """
-    earlier = [cluster.workloads[item] for item in cluster.names.of(app, own_name)]
-    newest = max(earlier, key=lambda row: row.created_ms, default=None)
-    if newest is not None and (
-        not is_over(cluster, newest) or _is_free(cluster, newest.spec.name, app, own_name)
-    ):
-        return newest.spec.name
-    if _is_free(cluster, own_name, app, own_name):
-        return own_name
-    name = to_node_name(f"{app}-{own_name}") or own_name
-    numbered = (with_number(name, number) for number in count(2))
-    return (
-        name
-        if _is_free(cluster, name, app, own_name)
-        else next(text for text in numbered if _is_free(cluster, text, app, own_name))
-    )
+    """Return the name on nodes for a service: the one that it holds, or else one that is free."""
+    record, latest = cluster.apps.find(app), find_latest(cluster, cluster.apps.find_instance(app), own_name)
+    if latest is not None and not is_over(cluster, latest):
+        return latest.spec.name
+    if record and (held := record.names.get(own_name)) and not _is_in_use(cluster, held):
+        return held
+    longer = to_node_name(f"{app}-{own_name}") or own_name
+    choices = chain((own_name, longer), (with_number(longer, number) for number in count(2)))
+    return next(name for name in choices if _is_free(cluster, name, app))
 
 
-def _is_free(cluster: ClusterState, name: str, app: str, own_name: str) -> bool:
-    """Return whether a workload of an application may have a name, with the volumes left under it."""
-    rows = [cluster.workloads[item] for item in cluster.names.named(name)]
-    with_volumes = [row for row in rows if row.spec.keeps_volumes]
-    if with_volumes:
-        last = max(with_volumes, key=lambda row: row.created_ms).spec
-        had_name = any(row.spec.app == app and row.spec.own_name == own_name for row in rows)
-        if not had_name or last.app not in {"", app} or last.own_name != own_name:
-            return False
-    return all(is_over(cluster, row) for row in rows)
+def _is_in_use(cluster: ClusterState, name: str) -> bool:
+    return not all(is_over(cluster, cluster.workloads[item]) for item in cluster.names.named(name))
+
+
+def _is_free(cluster: ClusterState, name: str, app: str) -> bool:
+    """Return whether a new service of an app may take a name, and finds nobody else's volumes under it."""
+    holder = cluster.apps.find_holder(name)
+    if holder and (holder.app == app or cluster.homes.has_any(name)):
+        return False
+    rows = map(cluster.workloads.__getitem__, cluster.names.named(name))
+    return not any(row.spec.keeps_volumes for row in rows) and not _is_in_use(cluster, name)

@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.domains import holders_of_paths
+from swarmlet.coordinator.state.instances import find_latest, list_members
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.workload_status import workload_status
@@ -59,7 +60,7 @@ def spent(cluster: ClusterState, now_ms: int) -> Spent:
 
 
 def _owners_of_volumes(cluster: ClusterState) -> set[str]:
-    """Return the newest workload of an application for each name under which nodes have volumes."""
+    """Return the workloads by which applications hold the names under which nodes have volumes."""
     owners: set[str] = set()
     for name in cluster.homes.workloads():
         rows = [cluster.workloads[item] for item in cluster.names.named(name)]
@@ -70,29 +71,30 @@ def _owners_of_volumes(cluster: ClusterState) -> set[str]:
         )
         if newest is not None and newest.spec.app:
             owners.add(newest.workload_id)
+        holder = cluster.apps.find_holder(name)
+        if holder and (
+            latest := find_latest(cluster, cluster.apps.find_instance(holder.app), holder.service)
+        ):
+            owners.add(latest.workload_id)
     return owners
 
 
 def _of_stopped_applications(cluster: ClusterState) -> set[str]:
     """Return the workloads of each application in which one was stopped, and has not left it."""
-    by_age = sorted(
-        (row for row in cluster.workloads.values() if row.spec.app), key=lambda row: row.created_ms
-    )
-    newest = {(row.spec.app, row.spec.own_name): row for row in by_age}
-    members = [row for row in newest.values() if not row.rollout.dropped]
-    running = {row.spec.app for row in members if not is_over(cluster, row)}
+    members = [row for key in cluster.apps.instances for row in list_members(cluster, key)]
+    running = {row.instance for row in members if not is_over(cluster, row)}
     # In a namespace of Kubernetes that goes on, a stopped workload was deleted.
     stopped = {
-        row.spec.app for row in members if row.stopping and not (row.spec.pod and row.spec.app in running)
+        row.instance for row in members if row.stopping and not (row.spec.pod and row.instance in running)
     }
-    return {row.workload_id for row in members if row.spec.app in stopped}
+    return {row.workload_id for row in members if row.instance in stopped}
 
 
 def _awaited(cluster: ClusterState) -> set[str]:
     """Return the workloads on which others depend that have not ended: their results still count."""
     rows = (row for row in cluster.workloads.values() if row.spec.together and row.spec.together.after)
     application = cache(partial(Dependencies, cluster))
-    running = [(application(row.spec.app), row) for row in rows if not is_over(cluster, row)]
+    running = [(application(row.instance), row) for row in rows if not is_over(cluster, row)]
     backed_up = {run.workload_id for app, row in running for run in app.last_successes([row])}
     return backed_up | {item.row.workload_id for app, row in running for item in app.through_tasks(row)}
 

@@ -16,12 +16,14 @@ from typing import Any, Protocol
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.registry import Registry
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.repeat_counter import RepeatCounter
 from swarmlet.coordinator.store.commands import NEWER_FIELDS, AnyCommand, SetDashboardDomain, UpdateNode
 from swarmlet.coordinator.store.formats import BASE_FORMAT, find_format
 from swarmlet.coordinator.store.results import Change, Result
 from swarmlet.coordinator.store.sqlite import Store
+from swarmlet.coordinator.store.work_commands import AdoptApps
 from swarmlet.errors import Code, SwarmletError, error
 
 logger = logging.getLogger("swarmlet.coordinator.ledger")
@@ -154,6 +156,7 @@ class StateWriter:
         result, records = change.result, change.records
         if records.people is not None:
             self._cluster.people.put(records.people)
+        self._update_apps(change)
         for version in records.versions:
             self._cluster.put_version(version)
         for workload in records.workloads:
@@ -171,6 +174,14 @@ class StateWriter:
         for node_uid in result.gone_nodes:
             self._cluster.drop_node(node_uid)
         self.tries.drop({f"node:{node_uid}" for node_uid in result.gone_nodes})
+
+    def _update_apps(self, change: Change) -> None:
+        result, records = change.result, change.records
+        if isinstance(change.command, AdoptApps):
+            self._cluster.load_apps(Registry())
+        self._cluster.apps.put(records.apps, records.instances)
+        for instance_id in set(result.instances).difference(one.instance_id for one in records.instances):
+            self._cluster.apps.drop_instance(instance_id)
 
     @staticmethod
     def _notify(listeners: list[Listener], change: Change) -> None:

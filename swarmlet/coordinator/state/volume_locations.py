@@ -24,6 +24,7 @@ class Homes:
 
     def __init__(self) -> None:
         self._reported: defaultdict[tuple[str, int], dict[str, int]] = defaultdict(dict)
+        self._numbers: defaultdict[str, set[int]] = defaultdict(set)
         self._named: defaultdict[str, set[str]] = defaultdict(set)
         self._copies: defaultdict[Key, dict[str, Kept]] = defaultdict(dict)
         self._lost: dict[str, set[Key]] = {}
@@ -42,6 +43,7 @@ class Homes:
         for volume in new_volumes:
             self._copies[volume.key][node.node_uid] = volume
             if not volume.lost:
+                self._numbers[volume.workload].add(volume.replica)
                 by_node = self._reported[volume.workload, volume.replica]
                 by_node[node.node_uid] = max(volume.used_ms, by_node.get(node.node_uid, 0))
         for volume in (*old_volumes, *new_volumes):
@@ -83,7 +85,9 @@ class Homes:
 
     def has_any(self, workload: str) -> bool:
         """Return whether any node has volumes of a workload with this name."""
-        return workload in self.workloads()
+        return workload in self._lost or any(
+            self.last_used(workload, number) for number in self._numbers.get(workload, ())
+        )
 
     def ids_of(self, workload: str) -> frozenset[str]:
         """Return the ids of all workloads with this name that have, or had, volumes."""

@@ -47,8 +47,8 @@ def refuse_lost_name(cluster: ClusterState, app: str, own_name: str) -> None:
     Raises:
         SwarmletError: ``SWL-505``.
     """
-    rows = [cluster.workloads[item] for item in cluster.names.of(app, own_name)]
-    name = max(rows, key=lambda row: row.created_ms).spec.name if rows else ""
+    record = cluster.apps.find(app)
+    name = record.names.get(own_name, "") if record else ""
     running = _find_running(cluster, name)
     if running and not running.app and (owner := _find_app_with_data(cluster, name)) and owner.app == app:
         way = (

@@ -19,6 +19,7 @@ from swarmlet.coordinator.store.backup_records import BACKUP
 from swarmlet.coordinator.store.command import Command
 from swarmlet.coordinator.store.update_commands import NodeUpdateCommand, StopNodeUpdate, UpdateCoordinator
 from swarmlet.coordinator.store.work_commands import (
+    AdoptApps,
     ChangeObjects,
     Deploy,
     EnterReplica,
@@ -49,6 +50,7 @@ class InitCluster(Command, frozen=True, kw_only=True, tag="init-cluster"):
     intermediate: bytes
     token_kid: bytes
     token_key: bytes
+    keeps_apps: bool = False
 
 
 class RenewIntermediate(Command, frozen=True, kw_only=True, tag="renew-intermediate"):
@@ -533,6 +535,7 @@ AnyCommand = (
     | RemoveReceiver
     | RecordNotices
     | KeepPastedFile
+    | AdoptApps
 )
 
 #: Commands that are recorded even on a full disk, from the reserve (N9): refusals, states of nodes and their

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from swarmlet.coordinator.store.results import Admission, Result
+from swarmlet.model.records import InstanceId
 
 
 class Effects:
@@ -14,6 +15,8 @@ class Effects:
         self._tokens: dict[str, None] = {}
         self._nodes: dict[str, None] = {}
         self._workloads: dict[str, None] = {}
+        self._apps: dict[str, None] = {}
+        self._instances: dict[InstanceId, None] = {}
         self._assignments: dict[str, None] = {}
         self._desired: dict[str, None] = {}
         self._denied: dict[str, None] = {}
@@ -60,6 +63,16 @@ class Effects:
         """Record a changed workload."""
         self._changed = True
         self._workloads[workload_id] = None
+
+    def app(self, app_id: str) -> None:
+        """Record a changed app."""
+        self._changed = True
+        self._apps[app_id] = None
+
+    def instance(self, instance_id: InstanceId) -> None:
+        """Record a changed or deleted instance."""
+        self._changed = True
+        self._instances[instance_id] = None
 
     def assignment(self, assignment_id: str, node_uid: str, *, desired: bool) -> None:
         """Record a changed assignment; ``desired`` if its node must get the change."""
@@ -113,4 +126,6 @@ class Effects:
             chain=self.chain,
             people=self.people,
             gone_nodes=tuple(self._gone_nodes),
+            apps=tuple(self._apps),
+            instances=tuple(self._instances),
         )

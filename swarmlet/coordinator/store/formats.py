@@ -72,6 +72,12 @@ ADDED: Final[Mapping[str, int]] = {
     "EngineVolume.type": 22,
     "EngineVolume.device": 22,
     "EngineVolume.options": 22,
+    "AdoptApps": 23,
+    "InitCluster.keeps_apps": 23,
+    "Deploy.source": 23,
+    "AppSource": 23,
+    "Result.apps": 23,
+    "Result.instances": 23,
 }
 
 # msgspec resolves the annotations of a struct anew for each call.

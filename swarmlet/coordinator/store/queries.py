@@ -13,7 +13,7 @@ from itertools import islice
 from operator import attrgetter
 from typing import Any, Final
 
-from swarmlet.coordinator.store import rows, time_limits
+from swarmlet.coordinator.store import apps, rows, time_limits
 from swarmlet.coordinator.store.audit import AuditRecord, AuditVerdict, Head, unchanged, verify
 from swarmlet.coordinator.store.commands import RepeatCount
 from swarmlet.coordinator.store.compaction import unpacked
@@ -65,13 +65,15 @@ SECRETS: Final = """
 def cluster(db: sqlite3.Connection) -> ClusterRecord | None:
     """Return the cluster, or ``None`` before it was founded."""
     row = db.execute(
-        "SELECT cluster_id, name, root, intermediate, created_ms, pairing, dashboard FROM cluster"
+        "SELECT cluster_id, name, root, intermediate, created_ms, pairing, dashboard, keeps_apps FROM cluster"
     ).fetchone()
     if row is None:
         return None
     keys: dict[str, bytes] = dict(db.execute("SELECT kid, key FROM token_key ORDER BY kid"))
-    cluster_id, name, root, intermediate, created_ms, pairing, dashboard = row
-    return ClusterRecord(cluster_id, name, root, intermediate, keys, created_ms, bool(pairing), dashboard)
+    cluster_id, name, root, intermediate, created_ms, pairing, dashboard, keeps_apps = row
+    return ClusterRecord(
+        cluster_id, name, root, intermediate, keys, created_ms, bool(pairing), dashboard, bool(keeps_apps)
+    )
 
 
 def snapshot(db: sqlite3.Connection) -> Snapshot:
@@ -97,6 +99,8 @@ def snapshot(db: sqlite3.Connection) -> Snapshot:
             " AND (profile ->> 'volumes' IS NOT NULL OR labels ->> ? IS NOT NULL)",
             (f'$."{LONG_LEASE}"',),
         ),
+        apps=apps.read_apps(db),
+        instances=apps.read_instances(db),
     )
 
 
@@ -116,6 +120,8 @@ def changed_records(db: sqlite3.Connection, result: Result) -> ChangedRecords:
         assignments=tuple(record for record in assignment_records if record is not None),
         people=people(db) if result.people else None,
         versions=tuple(item for key in reachable if (item := version(db, *key)) is not None),
+        apps=apps.read_apps(db, result.apps),
+        instances=apps.read_instances(db, result.instances),
     )
 
 

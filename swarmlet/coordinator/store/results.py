@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 
 import msgspec
 
+from swarmlet.coordinator.apps.records import App, Instance
 from swarmlet.coordinator.store.audit import Head
 from swarmlet.coordinator.store.commands import AnyCommand, RepeatCount
 from swarmlet.errors import Code, UsageError
@@ -13,6 +14,7 @@ from swarmlet.model.people import PrincipalRecord
 from swarmlet.model.records import (
     AssignmentRecord,
     ClusterRecord,
+    InstanceId,
     NodeRecord,
     TokenRecord,
     VersionRecord,
@@ -52,6 +54,8 @@ class Result(msgspec.Struct, frozen=True, omit_defaults=True):
         admission: For ``AdmitNode``: the admission.
         chain: For ``RenewCertificate``: the chain for the answer, the first one when a request is repeated.
         people: Whether the rights or credentials of people and robots changed.
+        apps: Ids of changed apps.
+        instances: Ids of changed and deleted instances; an app is deleted with its last one.
     """
 
     seq: int = 0
@@ -70,6 +74,8 @@ class Result(msgspec.Struct, frozen=True, omit_defaults=True):
     chain: tuple[bytes, ...] = ()
     people: bool = False
     gone_nodes: tuple[str, ...] = ()
+    apps: tuple[str, ...] = ()
+    instances: tuple[InstanceId, ...] = ()
 
     @property
     def changed(self) -> bool:
@@ -98,6 +104,8 @@ class Snapshot(msgspec.Struct, frozen=True):
     people: tuple[PrincipalRecord, ...] = ()
     api_authority: tuple[bytes, bytes] | None = None
     past_keepers: tuple[NodeRecord, ...] = ()  # removed nodes whose records have volumes, or a long lease
+    apps: tuple[App, ...] = ()
+    instances: tuple[Instance, ...] = ()
 
 
 class ChangedRecords(msgspec.Struct, frozen=True):
@@ -111,6 +119,8 @@ class ChangedRecords(msgspec.Struct, frozen=True):
     assignments: tuple[AssignmentRecord, ...] = ()
     people: tuple[PrincipalRecord, ...] | None = None
     versions: tuple[VersionRecord, ...] = ()
+    apps: tuple[App, ...] = ()
+    instances: tuple[Instance, ...] = ()
 
 
 class Change(msgspec.Struct, frozen=True):

@@ -62,7 +62,9 @@ TOKEN: Final = (
     "jti, claims, created_ms, created_by, expires_ms, max_uses, uses, revoked_ms, labels, replaces, "  # noqa: S105 - columns
     "remove_after_s"
 )
-WORKLOAD: Final = "workload_id, spec, created_ms, created_by, stopping, pending_reason, env, version, rollout"
+WORKLOAD: Final = (
+    "workload_id, spec, created_ms, created_by, stopping, pending_reason, env, version, rollout, instance_id"
+)
 VERSION: Final = "workload_id, version, spec, env"
 IMAGE: Final = "name, digest, size, platforms, content, pushed_ms, pushed_by, current"
 SECRET: Final = "name, version, value, set_by"  # noqa: S105 - columns
@@ -132,7 +134,7 @@ def token(row: Row, nodes: tuple[str, ...]) -> TokenRecord:
 
 def workload(row: Row) -> WorkloadRecord:
     """Return the workload in a row of :data:`WORKLOAD`."""
-    workload_id, spec, created_ms, created_by, stopping, reason, env, version, rollout = row
+    workload_id, spec, created_ms, created_by, stopping, reason, env, version, rollout, instance_id = row
     return WorkloadRecord(
         workload_id,
         _spec.decode(spec),
@@ -143,6 +145,7 @@ def workload(row: Row) -> WorkloadRecord:
         None if env is None else closed_env(env),
         version,
         _UNTOUCHED if rollout is None else _rollout.decode(rollout),
+        instance_id,
     )
 
 

@@ -44,6 +44,9 @@ STATE_TABLES: Final = (
     "notice",
     "revision",
     "pasted",
+    "app",
+    "app_name",
+    "instance",
 )
 
 #: Selects the records of the audit log that people and robots have caused; an index has this very text.
@@ -469,6 +472,34 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
     # Whether a restore has suspended a user. Commands and specifications have the fields that formats.py
     # lists for this format.
     ("ALTER TABLE principal ADD COLUMN suspended INTEGER NOT NULL DEFAULT 0",),
+    # Apps and their instances (coordinator/apps/). An earlier store gets them with the command adopt-apps.
+    (
+        "ALTER TABLE cluster ADD COLUMN keeps_apps INTEGER NOT NULL DEFAULT 0 CHECK (keeps_apps IN (0, 1))",
+        "ALTER TABLE workload ADD COLUMN instance_id TEXT NOT NULL DEFAULT ''",
+        """
+        CREATE TABLE app (
+            app_id TEXT PRIMARY KEY,
+            name TEXT NOT NULL UNIQUE,
+            source TEXT
+        ) STRICT, WITHOUT ROWID
+        """,
+        """
+        CREATE TABLE app_name (
+            name TEXT PRIMARY KEY,
+            app_id TEXT NOT NULL REFERENCES app (app_id),
+            service TEXT NOT NULL,
+            UNIQUE (app_id, service)
+        ) STRICT, WITHOUT ROWID
+        """,
+        """
+        CREATE TABLE instance (
+            instance_id TEXT PRIMARY KEY,
+            app_id TEXT NOT NULL REFERENCES app (app_id),
+            workloads TEXT NOT NULL
+        ) STRICT, WITHOUT ROWID
+        """,
+        "CREATE INDEX instance_by_app ON instance (app_id)",
+    ),
 )
 
 VERSION: Final = len(MIGRATIONS)

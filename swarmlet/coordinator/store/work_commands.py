@@ -6,6 +6,7 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.coordinator.store.command import Command
+from swarmlet.model.app_source import AppSource
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Dropped, Rollout
@@ -100,7 +101,8 @@ class Deploy(Command, frozen=True, kw_only=True, tag="deploy"):
     """Change the workloads of an application as requested, all of them or none.
 
     ``steer`` changes the number of replicas, ``adjust`` parts that nodes do not get. Neither needs a new
-    version. With ``dropped`` the stopped workloads leave the application.
+    version. With ``dropped`` the stopped workloads leave the application. ``source`` is the project that
+    the application comes from now.
     """
 
     app: str
@@ -110,6 +112,11 @@ class Deploy(Command, frozen=True, kw_only=True, tag="deploy"):
     steer: tuple[Steer, ...] = ()
     adjust: tuple[Adjust, ...] = ()
     dropped: Dropped | msgspec.UnsetType = msgspec.UNSET
+    source: AppSource | msgspec.UnsetType = msgspec.UNSET
+
+
+class AdoptApps(Command, frozen=True, kw_only=True, tag="adopt-apps"):
+    """Make the records of all apps from their workloads, and keep such records from now on."""
 
 
 class SteerWorkload(Command, frozen=True, kw_only=True, tag="steer-workload"):

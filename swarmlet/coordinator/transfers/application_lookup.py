@@ -8,7 +8,8 @@ from typing import NamedTuple
 
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import is_earlier_run, is_over, oldest_first
+from swarmlet.coordinator.state.instances import list_latest
+from swarmlet.coordinator.state.names import is_earlier_run, is_over
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.backup_layout import ON_NODE
@@ -34,8 +35,7 @@ def backup_name_of(app: str) -> str:
 
 def application_named(cluster: ClusterState, app: str) -> Application | None:
     """Return an application with the workloads that it has now, or had when it was stopped."""
-    rows = oldest_first(cluster, app)
-    newest = {row.spec.own_name: row for row in rows}.values()
+    newest = list_latest(cluster, cluster.apps.find_instance(app))
     present = tuple(row for row in newest if not row.stopping)
     # Stopping an application leaves its ended tasks.
     stopped = tuple(row for row in newest if not row.rollout.dropped) or tuple(newest)

@@ -9,8 +9,8 @@ from functools import partial
 from typing import Final
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.lost_volumes import loss_of
-from swarmlet.coordinator.state.names import oldest_first
 from swarmlet.coordinator.state.offsite_copier import misses_folder
 from swarmlet.coordinator.state.targets import serves
 from swarmlet.coordinator.state.volume_locations import volumes_of
@@ -74,7 +74,7 @@ def backup_warnings(cluster: ClusterState, application: Application) -> tuple[Wa
     warnings: list[WarningText] = []
     copied = {(owner.workload, owner.replica) for on_node in owners.values() for owner in on_node}
     first = application.workloads[0]
-    ids = cluster.names.of_app(first.spec.app) if first.spec.app else {first.workload_id}
+    ids = cluster.names.of_instance(first.instance) or {first.workload_id}
     own_names = {row.spec.name: row.spec.own_name for row in map(cluster.workloads.__getitem__, ids)}
     left_out = {
         f"{own_names[volume.workload]}/{volume.name}{f' of replica {volume.replica}' * bool(volume.replica)}"
@@ -118,10 +118,10 @@ def without_command(cluster: ClusterState, application: Application) -> list[str
 
 def stopped_with_data(cluster: ClusterState, application: Application) -> list[str]:
     """Return the stopped services of a running application that have volumes, which its backups lack."""
-    app = application.workloads[0].spec.app
     copied = {row.spec.name for row in application.workloads if not row.is_scaled_to_zero}
-    newest = {row.spec.own_name: row for row in oldest_first(cluster, app)} if app else {}
-    left = (row for row in newest.values() if row.spec.name not in copied and not row.rollout.dropped)
+    left = (
+        row for row in list_members(cluster, application.workloads[0].instance) if row.spec.name not in copied
+    )
     return [
         row.spec.own_name
         for row in left

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.feasibility.filters import unmet
 from swarmlet.coordinator.scheduling.candidates import Candidates
-from swarmlet.coordinator.scheduling.colocation import total_of
+from swarmlet.coordinator.scheduling.colocation import members_of, total_of
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.shared_volumes import Member, groups_of, rows_of, why_split
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import oldest_first, shown_name
+from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.outdated_agents import why_outdated
 from swarmlet.coordinator.transfers.application_lookup import node_of, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_incomplete, why_unreachable
@@ -23,7 +23,7 @@ from swarmlet.link.stream_targets import Owner
 from swarmlet.model.in_place import why_not_copied
 from swarmlet.model.membership import Availability, NodeState, start_or_recover
 from swarmlet.model.names import few
-from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.records import InstanceId, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.workload import WorkloadSpec
 
@@ -61,24 +61,21 @@ def unit_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> Un
     return None if source is None else Unit(name, tuple(members), source)
 
 
-def _together(cluster: ClusterState, app: str) -> list[tuple[WorkloadRecord, int]]:
+def _together(cluster: ClusterState, instance_id: InstanceId) -> list[tuple[WorkloadRecord, int]]:
     """Return the replicas that run together; an earlier run of a task does not stand in for a stopped one."""
-    rows = oldest_first(cluster, app)
-    newest = {row.spec.name: row for row in rows if row.spec.mode is not Mode.DAEMON}.values()
-    return [
-        (row, number) for row in newest if row.spec.together and not row.stopping for number in row.numbers
-    ]
+    rows = (row for row in members_of(cluster, instance_id) if row.spec.mode is not Mode.DAEMON)
+    return [(row, number) for row in rows for number in row.numbers]
 
 
 def _members(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> list[Member]:
     """Return a replica, and those that run together with it or reach its volumes, also by way of others."""
-    app, own = workload.spec.app, (workload.workload_id, replica)
-    groups = groups_of(rows_of(cluster, app) if app else [workload])
+    instance, own = workload.instance, (workload.workload_id, replica)
+    groups = groups_of(rows_of(cluster, instance) if instance else [workload])
     sharing = next((group for group in groups if any((row.workload_id, at) == own for row, at in group)), [])
     if not (workload.spec.together or any(row.spec.together for row, _ in sharing)):
         return sharing
     beside = (member for group in groups if any(row.spec.together for row, _ in group) for member in group)
-    return [*_together(cluster, app), *(member for member in beside if not member[0].spec.together)]
+    return [*_together(cluster, instance), *(member for member in beside if not member[0].spec.together)]
 
 
 def units_on(cluster: ClusterState, node: NodeRecord) -> list[Unit]:

@@ -29,8 +29,8 @@ def for_backup(cluster: ClusterState, application: Application) -> Application:
     chosen = {row.spec.name: row for row in rows}
     for new, old in changes:
         chosen[old.spec.name] = _with_new_image(new, old) if exact_image(new.spec) in staying else old
-    if app := rows[0].spec.app:
-        runs = Dependencies(cluster, app).last_successes(chosen.values())
+    if instance := rows[0].instance:
+        runs = Dependencies(cluster, instance).last_successes(chosen.values())
         chosen |= {run.spec.name: run for run in runs}
     return application._replace(workloads=tuple(chosen.values()))
 

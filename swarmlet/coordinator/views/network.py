@@ -13,6 +13,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import list_latest
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.state.replicas import is_well
@@ -89,10 +90,9 @@ def _ended(cluster: ClusterState, row: WorkloadRecord) -> Iterator[ReachView]:
     """Yield the stopped workloads of a running one's application that have no successor."""
     if not row.spec.app or row.spec.pod or row.stopping:
         return
-    others = [one for key in cluster.names.of_app(row.spec.app) if (one := cluster.workloads.get(key))]
-    present = {one.spec.own_name for one in others if not one.stopping}
+    others = list_latest(cluster, row.instance)
     stopped = {one.spec.own_name: one for one in others if one.stopping and not ends_by_itself(one.spec)}
-    for name in sorted(stopped.keys() - present):
+    for name in sorted(stopped):
         yield ReachView(shown_name(cluster, stopped[name].spec), (name,), why="that workload is stopped")
 
 

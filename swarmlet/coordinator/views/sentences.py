@@ -43,6 +43,7 @@ _WORDS: Final = {
     "remove-principal": "removed the user {name} and all their tokens",
     "resume-principal": "resumed the user {name}",
     "mark-restored": "restored the cluster from a backup",
+    "adopt-apps": "recorded the apps of an earlier version",
     "revoke-credential": "revoked a token of {name}",
     "put-coordinator": "added the coordinator {name}",
     "drop-coordinator": "removed a coordinator",

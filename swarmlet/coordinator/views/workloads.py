@@ -15,6 +15,7 @@ from swarmlet.coordinator.sealing.copied_values import masked
 from swarmlet.coordinator.sealing.environment import shown_spec
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
+from swarmlet.coordinator.state.instances import is_renamed
 from swarmlet.coordinator.state.lost_volumes import loss_on, why_lost
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import is_live, was_in_place
@@ -31,7 +32,7 @@ from swarmlet.model.coordinators import NO_ROOM
 from swarmlet.model.health import Health
 from swarmlet.model.membership import ONLINE, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, VersionRecord, WorkloadRecord
-from swarmlet.model.rollout import Phase, UpdateView, read
+from swarmlet.model.rollout import Dropped, Phase, UpdateView, read
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import AssignmentView, PlacementView, WorkloadView
@@ -71,7 +72,7 @@ def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadS
     if status.state is WorkloadState.STOPPING and not status.reason and cluster.whole.is_disk_full():
         return status.because(_STOP_UNRECORDED)
     if status.state is WorkloadState.STARTING and may_be_withheld(cluster, workload):
-        withheld = why_withheld(Dependencies(cluster, workload.spec.app), workload)
+        withheld = why_withheld(Dependencies(cluster, workload.instance), workload)
         status = status.because(*withheld) if withheld else status
     if workload.spec.on_partition is OnPartition.STOP:
         for record in cluster.latest(workload.workload_id).values():
@@ -146,7 +147,7 @@ def workload_view(  # noqa: PLR0913 - listings leave some out
         cause=status.cause,
         condition=status.condition,
         listens=status.listens,
-        dropped=workload.rollout.dropped or UNSET,
+        dropped=workload.rollout.dropped or (Dropped.PRUNED if is_renamed(cluster, workload) else UNSET),
     )
 
 

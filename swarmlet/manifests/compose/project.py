@@ -115,6 +115,11 @@ class Project:
         return self._environment
 
     @property
+    def is_named_by_folder(self) -> bool:
+        """Whether neither the file nor a variable or option names the app."""
+        return "name" not in parts_of(self.root) and not self._environment.get(PROJECT_NAME)
+
+    @property
     def overridden_name(self) -> str:
         """The ``name`` of the file, if ``.env`` names the project too."""
         return text_of(parts_of(self.root).get("name")) if self._is_named_by_dotenv else ""

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.oci import short_name, untagged
@@ -38,7 +39,9 @@ def refuse_privileged(context: Context, specs: Iterable[WorkloadSpec], app: str 
             raise error(Code.PRIVILEGED_APP, name=spec.app or spec.name)
         apps |= {spec.app, spec.one_off.app if spec.one_off else "", *(row.spec.app for row in named)}
     for name in sorted(apps - {""}):
-        if any(_is_privileged(cluster, row) for row in _newest(cluster, cluster.names.of_app(name))):
+        if any(
+            _is_privileged(cluster, row) for row in list_members(cluster, cluster.apps.find_instance(name))
+        ):
             raise error(Code.PRIVILEGED_APP, name=name)
 
 

@@ -13,6 +13,7 @@ from swarmlet.coordinator.control.deployments.stored_requests import stored_requ
 from swarmlet.coordinator.control.workloads import versions
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies, is_unproven
+from swarmlet.coordinator.state.instances import list_latest
 from swarmlet.coordinator.state.names import has_failed, oldest_first
 from swarmlet.coordinator.store.work_commands import Deploy
 from swarmlet.errors import Code, error, invalid_request
@@ -26,7 +27,9 @@ from swarmlet.model.workload import ends_by_itself, is_service
 async def start(context: Context, name: str) -> DeploymentView:
     """Deploy the stopped workloads of an application as they were, with the same images and history."""
     cluster = context.services.cluster
-    newest = {row.spec.own_name: row for row in _workloads(context, name, "start")}
+    last = _workloads(context, name, "start")[-1]
+    latest = list_latest(cluster, last.instance) if last.instance else [last]
+    newest = {row.spec.own_name: row for row in latest}
     rows = [row for row in newest.values() if not row.rollout.dropped]
     if not rows:
         raise invalid_request(
@@ -58,7 +61,7 @@ def _unfinished_tasks(
 
     Services whose update was rolled back get the run that last succeeded, as in a backup.
     """
-    application = Dependencies(cluster, rows[0].spec.app)
+    application = Dependencies(cluster, rows[0].instance)
     good = {run.spec.own_name: run for run in application.last_successes(starting)}
     awaited = {item.row.spec.own_name for row in starting for item in application.through_tasks(row)}
     tasks = (row for row in rows if ends_by_itself(row.spec) and row.spec.own_name in awaited)

@@ -24,6 +24,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import list_history
 from swarmlet.coordinator.state.names import unique_name
 from swarmlet.coordinator.state.volume_owners import refuse_lost_name, refuse_name_of_app
 from swarmlet.errors import Code, error, invalid_request
@@ -72,7 +73,10 @@ def _with_replicas_of_mains(
     Raises:
         SwarmletError: ``SWL-608``: neither the application nor ``specs`` have that workload.
     """
-    running = (replace(row.spec, replicas=row.wanted) for row in members_of(cluster.whole, app))
+    running = (
+        replace(row.spec, replicas=row.wanted)
+        for row in members_of(cluster.whole, cluster.apps.find_instance(app))
+    )
     known = {spec.own_name: spec for spec in (*running, *specs)}
     counts = {name: spec.replicas for name, spec in known.items() if spec.together and not spec.sidecar_of}
     for spec in specs:
@@ -93,8 +97,7 @@ def _named(
     is_spread = (
         len({uid for uid, _, _ in _homes(cluster, app, [spec.name for spec in specs if spec.together])}) > 1
     )
-    rows = (cluster.workloads[item] for item in cluster.names.of_app(app))
-    before = [row.spec for row in sorted(rows, key=lambda row: row.created_ms)]
+    before = [row.spec for row in list_history(cluster, cluster.apps.find_instance(app))]
     own = {spec.name: spec.own_name for spec in before} | {unique: name for name, unique in names.items()}
     complete = with_owners(specs, [_renamed(spec, own) for spec in before])
     return [_placed(spec, names, is_spread=is_spread) for spec in complete]
@@ -200,7 +203,7 @@ def seat_for(
         return None
     wanted = [(spec, spec.replicas) for spec in together]
     names = few([spec.own_name for spec in together], 5)
-    if seat := current_seat(cluster, app, list(members_of(cluster, app))):
+    if seat := current_seat(cluster, app, members_of(cluster, cluster.apps.find_instance(app))):
         refusal = seat.never_fits(cluster, wanted)
         if refusal is not None:
             raise error(

@@ -16,7 +16,7 @@ from swarmlet.coordinator.scheduling.candidates import Candidates
 from swarmlet.coordinator.scheduling.colocation import best_place, current_seat, members_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import oldest_first
+from swarmlet.coordinator.state.instances import list_latest
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
@@ -67,7 +67,8 @@ def _needs_one_node(cluster: ClusterState, spec: WorkloadSpec) -> bool:
 def _why_not_together(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> str:
     """Return why no node takes all services that ask for one; empty if one does, or has them already."""
     together = [(spec, spec.replicas) for spec in specs if spec.together]
-    seat = current_seat(cluster, app, list(members_of(cluster, app))) if together else None
+    members = members_of(cluster, cluster.apps.find_instance(app))
+    seat = current_seat(cluster, app, members) if together else None
     if not together or (seat and seat.node and cluster.groups.find(seat.node.node_uid)):
         return ""
     best = best_place(cluster, pool_of(cluster), together)
@@ -78,7 +79,7 @@ def _all_fit(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> 
     """Return whether each replica that does not run yet finds a node."""
     running = {
         row.spec.name: sum(map(is_live, cluster.latest(row.workload_id).values()))
-        for row in oldest_first(cluster, app)
+        for row in list_latest(cluster, cluster.apps.find_instance(app))
     }
     pool = pool_of(cluster)
     for spec in (spec for spec in specs if spec.mode is not Mode.DAEMON):

@@ -9,10 +9,11 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies, is_unproven
+from swarmlet.coordinator.state.instances import find_latest
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.model.deployment_view import KEEPS_VERSION, Change
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.workload import ends_by_itself
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
 
 def with_dependents(cluster: ClusterState, app: str, diffs: Sequence[Difference]) -> list[Difference]:
@@ -21,7 +22,7 @@ def with_dependents(cluster: ClusterState, app: str, diffs: Sequence[Difference]
         return list(diffs)
     by_name = {diff.spec.name: diff for diff in diffs}
     renewed = [name for name, diff in by_name.items() if diff.change in {Change.UPDATE, Change.REPLACE}]
-    for row, cause in Dependencies(cluster, app).restarted_with(renewed):
+    for row, cause in Dependencies(cluster, cluster.apps.find_instance(app)).restarted_with(renewed):
         spec = replace(cluster.whole_spec(row.workload_id), replicas=row.wanted)
         diff = by_name.get(spec.name) or Difference(Change.UNCHANGED, spec, row)
         if diff.change in KEEPS_VERSION:
@@ -35,7 +36,7 @@ def with_dependents(cluster: ClusterState, app: str, diffs: Sequence[Difference]
 def _setups_for_new_data(cluster: ClusterState, diffs: Sequence[Difference]) -> Iterator[Difference]:
     """Yield the ended workloads whose volumes were removed while their application was stopped."""
     started = (diff.spec for diff in diffs if diff.change is Change.CREATE and diff.spec.replicas)
-    if not any(_was_stopped(cluster, spec.name) for spec in started):
+    if not any(_was_stopped(cluster, spec) for spec in started):
         return
     for change, spec, row, _ in diffs:
         if change not in KEEPS_VERSION or row is None or not row.wanted or not is_over(cluster, row):
@@ -58,7 +59,7 @@ def _repeated_tasks(cluster: ClusterState, diffs: Sequence[Difference]) -> Itera
         and is_over(cluster, diff.row)
     ]
     created = (diff.spec for diff in diffs if diff.change is Change.CREATE and diff.spec.replicas)
-    left = [spec for spec in created if _was_stopped(cluster, spec.name)]
+    left = [spec for spec in created if _was_stopped(cluster, spec)]
     while left:
         spec = left.pop()
         after = spec.together.after.keys() if spec.together else set[str]()
@@ -68,9 +69,12 @@ def _repeated_tasks(cluster: ClusterState, diffs: Sequence[Difference]) -> Itera
             yield Difference(Change.CREATE, task, None, f"runs again before {spec.own_name}")
 
 
-def _was_stopped(cluster: ClusterState, name: str) -> bool:
-    rows = [cluster.workloads[key] for key in cluster.names.named(name)]
-    return bool(rows) and max(rows, key=lambda row: row.created_ms).stopping
+def _was_stopped(cluster: ClusterState, spec: WorkloadSpec) -> bool:
+    """Return whether the service that holds a workload's name on nodes was stopped."""
+    holder = cluster.apps.find_holder(spec.name)
+    service = holder.service if holder and holder.app == spec.app else spec.own_name
+    latest = find_latest(cluster, cluster.apps.find_instance(spec.app), service)
+    return latest is not None and latest.stopping
 
 
 def carried_over(diffs: Sequence[Difference]) -> list[WorkloadRecord]:

@@ -22,6 +22,7 @@ from swarmlet.coordinator.control.deployments import (
     host_names,
     idle,
     old_pins,
+    sources,
     volume_users,
 )
 from swarmlet.coordinator.control.deployments.applications import (
@@ -37,7 +38,12 @@ from swarmlet.coordinator.control.deployments.dependents import (
     carried_over,
     with_dependents,
 )
-from swarmlet.coordinator.control.deployments.differences import Difference, differences, left_volumes
+from swarmlet.coordinator.control.deployments.differences import (
+    Difference,
+    differences,
+    left_volumes,
+    list_ending,
+)
 from swarmlet.coordinator.control.deployments.host_changes import (
     host_warnings,
     in_place_warnings,
@@ -271,7 +277,12 @@ async def enact(context: Context, plan: Plan) -> None:
     updated = [*noted(Change.UPDATE)]
     await note(context, request.app, updated)
     listening = await context.services.check_ports([row.workload_id for row, _ in updated])
-    if _changes(diffs) or plan.steer or plan.released:
+    if (
+        _changes(diffs)
+        or plan.steer
+        or plan.released
+        or sources.find_new_source(context.services.cluster, request)
+    ):
         await context.writer.apply(_command(context, plan, Sealer(context.services.keys), listening))
     await note(context, request.app, noted(*KEEPS_VERSION))
 
@@ -334,6 +345,7 @@ async def _completed(
 ) -> Prepared:
     """Return workloads with what the cluster adds: unique names, images, secrets; refuse what is taken."""
     reader, publishing = context.reader, context.services.publishing
+    sources.refuse_other_project(context.services.cluster, request)
     named = in_application(context.services.cluster, request.app, requested, request.app_volumes or ())
     if replicas := replicas or idle.replicas_of(context.services.cluster, request):
         named = [replace(spec, replicas=replicas.get(spec.own_name, spec.replicas)) for spec in named]
@@ -420,15 +432,13 @@ def _specs(request: DeployRequest, ids: list[str], *, is_new: bool = False) -> l
 
 def _command(context: Context, plan: Plan, sealer: Sealer, listening: set[str]) -> Deploy:
     request, diffs, ids = plan.request, plan.diffs, plan.ids
-    submit, update, stop = list[Asked](), list[Asked](), list[str]()
+    submit, update, cluster = list[Asked](), list[Asked](), context.services.cluster
     adjust, now_ms = list[Adjust](), context.services.clock.wall_ms()
     steer = [steer_of(row, replace(row.rollout, deployed_ms=now_ms)) for row in carried_over(diffs)]
     # The store refuses a second steer of one workload, so these are scaled by an adjustment.
     steered = {one.workload_id for one in (*steer, *plan.steer)}
     for diff in diffs:
         stored = sealer.stored(diff.spec)
-        if diff.change in {Change.REPLACE, Change.REMOVE} and diff.row is not None:
-            stop.append(diff.row.workload_id)
         if diff.change in {Change.CREATE, Change.REPLACE}:
             new = sealer.asked(ids[diff.spec.name], diff.spec)
             submit.append(replace(new, history=plan.histories.get(new.workload_id)))
@@ -451,10 +461,11 @@ def _command(context: Context, plan: Plan, sealer: Sealer, listening: set[str]) 
         app=request.app,
         submit=tuple(submit),
         update=tuple(update),
-        stop=tuple(stop),
+        stop=tuple(list_ending(cluster, diffs)),
         dropped=Dropped.PRUNED if any(diff.change is Change.REMOVE for diff in diffs) else UNSET,
         steer=(*steer, *plan.steer),
         adjust=(*adjust, *plan.released),
+        source=sources.find_new_source(cluster, request),
     )
 
 
@@ -511,7 +522,7 @@ def _deployment_view(
     # A section has no people, so limited people get no such warning.
     others = limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
     files = warn_of_writable_files(cluster, diffs)
-    split = why_split(cluster, rows_of(cluster, request.app)) if request.app else ""
+    split = why_split(cluster, rows_of(cluster, cluster.apps.find_instance(request.app)))
     apart = map(Tolerated.OTHER_VOLUME.note, filter(None, (spread, split)))
     return DeploymentView(
         app=request.app,

@@ -9,6 +9,8 @@ from typing import Final, NamedTuple
 from msgspec.structs import asdict, replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.dependencies import awaited_among
+from swarmlet.coordinator.state.instances import list_history, list_members
 from swarmlet.coordinator.state.names import has_failed, is_over
 from swarmlet.errors import Code, error
 from swarmlet.manifests.shared_volumes import begun_before
@@ -61,14 +63,38 @@ def differences(
     Raises:
         SwarmletError: ``SWL-505``; a name belongs to a workload that is not of this application.
     """
-    newest = _by_name(cluster)
-    changes = [_difference(cluster, app, spec, newest.get(spec.name)) for spec in specs]
-    names = {spec.name for spec in specs}
+    changes = [_difference(cluster, app, spec, _find_current(cluster, spec.name)) for spec in specs]
     change = Change.REMOVE if prune else Change.GONE
-    dropped = (row for row in newest.values() if app and row.spec.app == app and row.spec.name not in names)
-    running = (row for row in dropped if not is_over(cluster, row) and (prune or not _is_idle(row)))
-    changes.extend(Difference(change, row.spec, row) for row in running)
+    changes += (Difference(change, row.spec, row) for row in _list_absent(cluster, app, specs, prune=prune))
     return tuple(changes)
+
+
+def _list_absent(
+    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], *, prune: bool
+) -> Iterator[WorkloadRecord]:
+    """Yield the members of an app that a request lacks: those that run, and with ``prune`` the others too."""
+    members = list_members(cluster, cluster.apps.find_instance(app))
+    services, names = {spec.own_name for spec in specs}, {spec.name for spec in specs}
+    staying = [row.spec for row in members if row.spec.own_name in services]
+    for row in members:
+        if row.spec.own_name in services or row.spec.name in names:  # a renamed service has an heir
+            continue
+        # If the deployment fails, the versions that come back cannot start without the jobs that they await.
+        is_awaited = ends_by_itself(row.spec) and awaited_among([row.spec], by=staying)
+        is_deleted = row.stopping and row.spec.pod
+        if is_over(cluster, row):
+            yield from [row] if prune and not is_awaited and not is_deleted else []
+        elif prune or not _is_idle(row):
+            yield row
+
+
+def list_ending(cluster: ClusterState, diffs: Sequence[Difference]) -> list[str]:
+    """Return the ids of the workloads that a deployment stops: replaced ones, and all runs of pruned ones."""
+    replaced = [row.workload_id for change, _, row, _ in diffs if row and change is Change.REPLACE]
+    pruned = {row.spec.own_name: row for change, _, row, _ in diffs if row and change is Change.REMOVE}
+    runs = list_history(cluster, next(iter(pruned.values())).instance) if pruned else []
+    earlier = (run for run in runs if run.spec.own_name in pruned and not run.stopping)
+    return [*replaced, *dict.fromkeys(run.workload_id for run in (*pruned.values(), *earlier))]
 
 
 def _is_idle(row: WorkloadRecord) -> bool:
@@ -76,12 +102,10 @@ def _is_idle(row: WorkloadRecord) -> bool:
     return row.spec.together is not None and not row.wanted
 
 
-def _by_name(cluster: ClusterState) -> dict[str, WorkloadRecord]:
-    """Return one workload for each name: a running one, else the newest."""
-    newest: dict[str, WorkloadRecord] = {}
-    for row in sorted(cluster.workloads.values(), key=lambda row: (not row.stopping, row.created_ms)):
-        newest[row.spec.name] = row
-    return newest
+def _find_current(cluster: ClusterState, name: str) -> WorkloadRecord | None:
+    """Return the workload with a name on nodes: a running one, else the newest."""
+    rows = map(cluster.workloads.__getitem__, cluster.names.named(name))
+    return max(rows, key=lambda row: (not row.stopping, row.created_ms), default=None)
 
 
 def _difference(

@@ -15,7 +15,8 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.file_marks import Drift, drift, mark_of, with_earlier
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import oldest_first, shown_name
+from swarmlet.coordinator.state.instances import is_renamed, list_history
+from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store import pasted_files, revisions
 from swarmlet.coordinator.store.work_commands import KeepPastedFile
 from swarmlet.errors import Code, error, invalid_request
@@ -163,9 +164,9 @@ def _is_author(context: Context, kept: pasted_files.Pasted) -> bool:
 
 def _workloads(cluster: ClusterState, row: WorkloadRecord) -> list[WorkloadRecord]:
     """Return the newest workload of each name in the application of one, also those that are stopped."""
-    rows = oldest_first(cluster, row.spec.app) if row.spec.app else [row]
+    rows = list_history(cluster, row.instance) or [row]
     newest = {one.spec.own_name: one for one in sorted(rows, key=lambda one: not one.stopping)}
-    return [one for one in newest.values() if one is row or not one.spec.one_off]
+    return [one for one in newest.values() if one is row or not is_renamed(cluster, one)]
 
 
 def _deployed_ms(rows: list[WorkloadRecord]) -> int:

@@ -9,7 +9,8 @@ from swarmlet.coordinator.control.images.deployment_images import NEW
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.feasibility.filters import unmet
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import is_over, oldest_first
+from swarmlet.coordinator.state.instances import list_latest
+from swarmlet.coordinator.state.names import is_over
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.agent_facts import MAPS_ROOT, PRIVILEGED
 from swarmlet.model.deployment_view import Change
@@ -67,7 +68,7 @@ def _new_privileges(
 ) -> Iterator[tuple[WorkloadSpec, list[str]]]:
     """Yield each workload that asks for privileges which it does not have yet, with those privileges."""
     privileged = [spec for spec in specs if host_access(spec)]
-    rows = {row.spec.name: row for row in (oldest_first(cluster, app) if privileged else ())}
+    rows = {row.spec.name: row for row in list_latest(cluster, cluster.apps.find_instance(app))}
     for spec in privileged:
         row = rows.get(spec.name)
         held = privileges_of(row.spec) if row and not row.rollout.dropped else ()
@@ -79,7 +80,7 @@ def host_warnings(
     cluster: ClusterState, request: DeployRequest, diffs: Sequence[Difference]
 ) -> Iterator[WarningText]:
     """Yield where folders hide data, ports open for IPv6, and privileges have no effect."""
-    rows = oldest_first(cluster, request.app) if request.app else ()  # also stopped ones
+    rows = list_latest(cluster, cluster.apps.find_instance(request.app))  # also stopped ones
     earlier, copied = {row.spec.name: row for row in rows}, {one.key for one in request.copies or ()}
     for change, spec, row, _ in diffs:
         was_ipv4 = row and row.rollout.ipv4_version == row.version and change in NEW
@@ -128,7 +129,7 @@ def in_place_warnings(
     Raises:
         SwarmletError: ``SWL-608``: a service that runs would go on with other data than it has written.
     """
-    rows = {row.spec.name: row for row in oldest_first(cluster, app)} if app else {}
+    rows = {row.spec.name: row for row in list_latest(cluster, cluster.apps.find_instance(app))}
     is_first = sources_of(specs) != sources_of(row.spec for row in rows.values())
     if (is_first or any(spec.backup for spec in specs)) and (warning := why_not_copied(specs)):
         yield Tolerated.HOST_FOLDERS.note(warning)
@@ -189,7 +190,7 @@ def restore_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadSp
         yield Tolerated.INEXACT_RESTORE.note(
             f"this backup gives {spec.own_name} access to its node, which amounts to root: {few(new, 8)}"
         )
-    now = {row.spec.name: row.spec for row in oldest_first(cluster, app)} if app else {}
+    now = {row.spec.name: row.spec for row in list_latest(cluster, cluster.apps.find_instance(app))}
     for spec in specs:
         for sentence in left_folders(now.get(spec.name, spec), spec):
             yield Tolerated.INEXACT_RESTORE.note(

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.dependencies import Dependencies
+from swarmlet.coordinator.state.instances import list_unstopped
 from swarmlet.coordinator.state.names import has_failed
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import DeployRequest
@@ -32,5 +32,6 @@ def kept(cluster: ClusterState, request: DeployRequest, specs: Sequence[Workload
 def _started(cluster: ClusterState, request: DeployRequest) -> dict[str, WorkloadRecord]:
     if not request.idle:
         return {}
-    rows = (row for row in Dependencies(cluster, request.app).members if row.spec.own_name in request.idle)
+    unstopped = list_unstopped(cluster, cluster.apps.find_instance(request.app))
+    rows = (row for row in unstopped if row.spec.own_name in request.idle)
     return {row.spec.own_name: row for row in rows if row.wanted and not has_failed(cluster, row)}

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control.deployments.backup_schedules import unified
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import oldest_first
+from swarmlet.coordinator.state.instances import list_members
 from swarmlet.model.apps import newest
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.redeploy_request import deployment_of
@@ -18,9 +18,16 @@ from swarmlet.model.requests import DeployRequest
 
 def deployed(cluster: ClusterState, request: DeployRequest) -> dict[str, WorkloadRecord]:
     """Return the workloads that the app of a request has now, also stopped ones, by their own names."""
-    names = {one.name for one in request.workloads}
-    rows = (row for row in newest(oldest_first(cluster, request.app)) if not row.rollout.dropped)
-    return {row.spec.own_name: row for row in rows if request.app or row.spec.own_name in names}
+    if request.app:
+        return {
+            row.spec.own_name: row for row in list_members(cluster, cluster.apps.find_instance(request.app))
+        }
+    ids = (key for one in request.workloads for key in cluster.names.of("", one.name))
+    return {
+        row.spec.name: row
+        for row in newest(map(cluster.workloads.__getitem__, ids))
+        if not row.rollout.dropped
+    }
 
 
 def stored_request(

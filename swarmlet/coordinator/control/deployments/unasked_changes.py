@@ -14,7 +14,8 @@ from msgspec.structs import asdict, replace
 
 from swarmlet.coordinator.control.deployments.differences import changed_fields, differences
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import is_over, oldest_first
+from swarmlet.coordinator.state.instances import list_history, list_latest
+from swarmlet.coordinator.state.names import is_over
 from swarmlet.model.compose_scalars import respelled
 from swarmlet.model.deployment_view import KEEPS_VERSION
 from swarmlet.model.names import few, to_node_name
@@ -37,7 +38,7 @@ class Prepared(NamedTuple):
 
 def spell_variables(cluster: ClusterState, request: DeployRequest, specs: Sequence[WorkloadSpec]) -> Prepared:
     """Give unquoted variables Compose's spelling, unless they are deployed as they are written."""
-    rows = {row.spec.name: row for row in oldest_first(cluster, request.app)}
+    rows = {row.spec.name: row for row in list_latest(cluster, cluster.apps.find_instance(request.app))}
     spelled, kept, changed = list[WorkloadSpec](), set[str](), set[str]()
     for spec in specs:
         names = spec.env.keys() & (request.unquoted or {}).get(spec.own_name, ())
@@ -88,7 +89,8 @@ def _find_finished_jobs(
     cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]
 ) -> Iterator[WorkloadSpec]:
     """Yield the finished jobs that would do the same work again, each with the settings that it ran with."""
-    rows = {row.spec.name: row for row in oldest_first(cluster, app) if not row.stopping}
+    history = list_history(cluster, cluster.apps.find_instance(app))
+    rows = {row.spec.name: row for row in history if not row.stopping}
     jobs = [
         _copy_settings(spec, row.spec)
         for spec in specs

@@ -17,7 +17,11 @@ from swarmlet.model.workload import WorkloadSpec
 
 def refuse_apart(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> None:
     """Refuse a workload that gets a further volume, if its volumes would then be on several nodes."""
-    rows = [row for row in rows_of(cluster, specs[0].app) if not row.stopping] if specs else []
+    rows = (
+        [row for row in rows_of(cluster, cluster.apps.find_instance(specs[0].app)) if not row.stopping]
+        if specs
+        else []
+    )
     for spec in (spec for spec in specs if spec.mode is not Mode.DAEMON):
         own = [row for row in rows if row.spec.name == spec.name]
         if _keys([spec]) <= _keys(row.spec for row in own):
@@ -55,7 +59,11 @@ def _places(
 def refuse_unshared(cluster: ClusterState, specs: Sequence[WorkloadSpec], volumes: Collection[str]) -> None:
     """Refuse a second volume under a name of the whole application, while the first has no replica yet."""
     names = {spec.name for spec in specs}
-    rows = [row for row in rows_of(cluster, specs[0].app) if not row.stopping] if specs and volumes else []
+    rows = (
+        [row for row in rows_of(cluster, cluster.apps.find_instance(specs[0].app)) if not row.stopping]
+        if specs and volumes
+        else []
+    )
     new = _keys(specs) - _keys(row.spec for row in rows)
     for row in (row for row in rows if row.spec.name not in names and not is_over(cluster, row)):
         for name in sorted({key[2] for key in _keys([row.spec])} & {key[2] for key in new} & {*volumes}):

@@ -76,7 +76,7 @@ def carried(
         specs: The workloads, as they are deployed now.
         every: The new schedule with its time zone, empty for none; ``None`` keeps the schedule.
     """
-    rows = newest(row for row in cluster.workloads.values() if row.spec.app == app)
+    rows = newest(map(cluster.workloads.__getitem__, cluster.names.of_app(app)))
     earlier = {name: latest_spec(cluster, row) for name, row in rows.items()}
     others = (earlier[name].pulled for name, row in rows.items() if app and not row.stopping)
     shared = next((pulled for pulled in others if pulled and pulled.every), Pulled())

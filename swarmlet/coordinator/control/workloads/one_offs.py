@@ -101,7 +101,7 @@ def _place(cluster: ClusterState, row: WorkloadRecord, request: OneOffRequest) -
     together = row.spec.together
     if not together:
         return None
-    needed = () if request.no_deps else Dependencies(cluster, row.spec.app).through_tasks(row)
+    needed = () if request.no_deps else Dependencies(cluster, row.instance).through_tasks(row)
     after = {
         name: condition for name, condition, other in needed if other.wanted and not is_over(cluster, other)
     }
@@ -112,7 +112,7 @@ def _node_constraint(cluster: ClusterState, row: WorkloadRecord) -> tuple[str, .
     """Return the constraint for the node that has the application of a service, or would get it."""
     if not row.spec.together:
         return ()
-    members = list(members_of(cluster, row.spec.app)) or [row]
+    members = members_of(cluster, row.instance) or [row]
     seat = current_seat(cluster, row.spec.app, members)
     node = (seat and seat.node) or best_place(
         cluster, pool_of(cluster), [(one.spec, 1) for one in members]

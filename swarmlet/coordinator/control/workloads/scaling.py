@@ -142,7 +142,7 @@ async def exchange(
             f"to update the remaining replicas now, run  stratoswarm update resume {row.spec.name}",
         )
     _check_domains(context, row, spec, spec.replicas)
-    application = Dependencies(context.services.cluster, row.spec.app) if row.spec.together else None
+    application = Dependencies(context.services.cluster, row.instance) if row.spec.together else None
     dependents = (
         Asked(other.workload_id, replace(other.spec, replicas=other.wanted), other.env, at_once=True)
         for other, _ in (application.restarted_with([row.spec.name]) if application else ())

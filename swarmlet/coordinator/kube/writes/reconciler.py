@@ -96,7 +96,7 @@ def _deployed_in(cluster: ClusterState) -> Deployed:
 def _stored_volumes(cluster: ClusterState, namespace: str) -> set[str]:
     keys = (
         key_of(row.spec, 0, volume)
-        for row in rows_of(cluster, app_of(namespace))
+        for row in rows_of(cluster, cluster.apps.find_instance(app_of(namespace)))
         for volume in row.spec.volumes
     )
     return {key[2] for key in keys if cluster.homes.copies(key)}

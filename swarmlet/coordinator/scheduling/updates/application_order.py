@@ -14,8 +14,8 @@ from collections.abc import Iterable
 from swarmlet.coordinator.scheduling.colocation import members_of
 from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.daemon_homes import list_members
 from swarmlet.coordinator.state.dependencies import Dependencies, is_unproven
+from swarmlet.coordinator.state.instances import list_unstopped
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
 from swarmlet.model.causes import Cause, CauseKind, Why
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
@@ -32,11 +32,11 @@ def may_be_withheld(cluster: ClusterState, row: WorkloadRecord) -> bool:
 def with_dependents(cluster: ClusterState, workload_ids: Iterable[str]) -> set[str]:
     """Return the ids of some workloads, with those of their applications that may wait for them."""
     ids = set(workload_ids)
-    apps = {row.spec.app for row in map(cluster.workloads.get, ids) if row and row.spec.together}
-    rows = (row for app in apps for row in members_of(cluster, app))
+    instances = {row.instance for row in map(cluster.workloads.get, ids) if row and row.spec.together}
+    rows = (row for instance in instances for row in members_of(cluster, instance))
     ids |= {row.workload_id for row in rows if row.changing or may_be_withheld(cluster, row)}
-    with_daemons = {cluster.workloads[key].spec.app for key in ids if key in cluster.daemons}
-    rows = (row for app in with_daemons if app for row in list_members(cluster, app))
+    with_daemons = {cluster.workloads[key].instance for key in ids if key in cluster.daemons}
+    rows = (row for instance in with_daemons for row in list_unstopped(cluster, instance))
     return ids | {row.workload_id for row in rows if row.spec.after and row.changing}
 
 

@@ -7,19 +7,19 @@ from swarmlet.coordinator.scheduling.updates.replica_evaluation import Needs
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.daemon_homes import find_replica, list_awaited
 from swarmlet.coordinator.state.replicas import passes_checks
+from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import EXCHANGING, Obstacle
 from swarmlet.model.spec import Condition
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.workload import WorkloadSpec
 
 #: Obstacles that do not pass soon: until then a node keeps the old copy, and others make do with that.
 _LASTING = frozenset({Obstacle.NO_FIT, Obstacle.TROUBLE})
 
 
-def find_needs(cluster: ClusterState, spec: WorkloadSpec, now_ms: int, node_uid: str) -> Needs:
+def find_needs(cluster: ClusterState, workload: WorkloadRecord, now_ms: int, node_uid: str) -> Needs:
     """Return the state of the daemons that a workload waits for on one node."""
     ready_ms: list[int | None] = [0]
-    for row, condition in list_awaited(cluster, spec, node_uid):
+    for row, condition in list_awaited(cluster, workload.instance, workload.spec, node_uid):
         name, record = row.spec.own_name, find_replica(cluster, row, node_uid)
         if record is None:
             if row.pending_reason:

@@ -32,10 +32,17 @@ def init_cluster(db: sqlite3.Connection, command: InitCluster, effects: Effects)
         raise error(Code.CLUSTER_EXISTS, path="this database")
     db.execute(
         """
-        INSERT INTO cluster (id, cluster_id, name, root, intermediate, created_ms)
-        VALUES (1, ?, ?, ?, ?, ?)
+        INSERT INTO cluster (id, cluster_id, name, root, intermediate, created_ms, keeps_apps)
+        VALUES (1, ?, ?, ?, ?, ?, ?)
         """,
-        (command.cluster_id, command.name, command.root, command.intermediate, command.at_ms),
+        (
+            command.cluster_id,
+            command.name,
+            command.root,
+            command.intermediate,
+            command.at_ms,
+            command.keeps_apps,
+        ),
     )
     db.execute("INSERT INTO token_key (kid, key) VALUES (?, ?)", (command.token_kid.hex(), command.token_key))
     effects.touch()

@@ -10,13 +10,14 @@ import sqlite3
 from msgspec import UnsetType
 from msgspec.structs import replace
 
-from swarmlet.coordinator.store import queries, revisions, rows
+from swarmlet.coordinator.apps.adoption import adopt_apps
+from swarmlet.coordinator.store import apps, queries, revisions, rows
 from swarmlet.coordinator.store.apply.rollouts import become, keep, steer
 from swarmlet.coordinator.store.apply.workloads import check_needs, stop, submit
 from swarmlet.coordinator.store.command import Command
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.results import lost_race
-from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, History, SteerWorkload
+from swarmlet.coordinator.store.work_commands import Adjust, AdoptApps, Asked, Deploy, History, SteerWorkload
 from swarmlet.errors import Code, error
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import VersionRecord, WorkloadRecord
@@ -41,6 +42,15 @@ def deploy(db: sqlite3.Connection, command: Deploy, effects: Effects) -> None:
         steer(db, rollout_change, effects)
     for change in command.adjust:
         _adjust(db, change, command.at_ms, effects)
+    if command.source:
+        apps.set_source(db, command.app, command.source, effects)
+
+
+def adopt(db: sqlite3.Connection, _command: AdoptApps, effects: Effects) -> None:
+    """Give the apps of an earlier store their records; no workload changes."""
+    if db.execute("UPDATE cluster SET keeps_apps = 1 WHERE keeps_apps = 0").rowcount:
+        apps.save(db, adopt_apps(queries.workloads(db)), effects)
+        effects.touch()
 
 
 def _continue(db: sqlite3.Connection, workload_id: str, history: History) -> None:

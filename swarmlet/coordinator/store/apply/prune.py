@@ -9,7 +9,7 @@ from __future__ import annotations
 import sqlite3
 from typing import Final
 
-from swarmlet.coordinator.store import pasted_files, queries, time_limits
+from swarmlet.coordinator.store import apps, pasted_files, queries, time_limits
 from swarmlet.coordinator.store.apply import images, secrets
 from swarmlet.coordinator.store.apply.removal import forgive
 from swarmlet.coordinator.store.commands import Prune
@@ -51,14 +51,15 @@ def prune(db: sqlite3.Connection, command: Prune, effects: Effects) -> None:
 
 
 def _drop_workload(db: sqlite3.Connection, workload_id: str, effects: Effects) -> None:
-    row = db.execute("SELECT stopping FROM workload WHERE workload_id = ?", (workload_id,)).fetchone()
+    row = queries.workload(db, workload_id)
     records = queries.assignments(db, workload_id=workload_id)
     if row is None or any(record.state not in TERMINAL for record in records):
         return
-    if not (row[0] or queries.is_over(db, workload_id)):
+    if not (row.stopping or queries.is_over(db, workload_id)):
         return  # the workload waits for a node
     for table in ("assignment", "replica", "version", "revision", "workload"):
         db.execute(f"DELETE FROM {table} WHERE workload_id = ?", (workload_id,))  # noqa: S608 - own table names
+    apps.forget(db, row, effects)
     effects.drop_workload(workload_id, [record.assignment_id for record in records])
 
 

@@ -11,7 +11,7 @@ import sqlite3
 from msgspec import UnsetType
 from msgspec.structs import replace
 
-from swarmlet.coordinator.store import queries, rows
+from swarmlet.coordinator.store import apps, queries, rows
 from swarmlet.coordinator.store.apply.removal import end
 from swarmlet.coordinator.store.apply.rollouts import ask_to_stop, steer
 from swarmlet.coordinator.store.command import Command
@@ -53,8 +53,8 @@ def submit(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
     predecessors = _proxies(db) if request.spec.proxy else ()
     db.execute(
         """
-        INSERT INTO workload (workload_id, name, spec, env, created_ms, created_by, rollout)
-        VALUES (?, ?, ?, ?, ?, ?, ?)
+        INSERT INTO workload (workload_id, name, spec, env, created_ms, created_by, rollout, instance_id)
+        VALUES (?, ?, ?, ?, ?, ?, ?, ?)
         """,
         (
             request.workload_id,
@@ -65,6 +65,7 @@ def submit(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
             command.actor,
             # The scheduler adds a replica for each node.
             rows.text(Rollout(numbers="")) if request.spec.mode is Mode.DAEMON else None,
+            apps.enter(db, request.workload_id, request.spec, effects),
         ),
     )
     effects.workload(request.workload_id)  # the first workload of a result is the new one

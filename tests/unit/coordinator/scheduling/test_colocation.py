@@ -18,6 +18,7 @@ from swarmlet.coordinator.scheduling.rebalance import crowded_out
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.names import is_replaced
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.errors import SwarmletError
@@ -293,3 +294,21 @@ def test_a_new_copy_begins_after_the_old_one_where_it_takes_its_address(
 ) -> None:
     fields = {} if together is None else {"together": together}
     assert starts_first(service("web", **{"together": UNSET, "update": policy, **fields}).spec) == first
+
+
+def test_two_instances_of_an_app_have_the_same_names_and_each_its_own_node() -> None:
+    rows = [
+        replace(service(name), workload_id=f"{instance}-{name}", instance_id=instance, created_ms=number)
+        for number, instance in enumerate(("one", "two"))
+        for name in ("web", "db")
+    ]
+    placed = [
+        assignment(f"{instance}-db", node_uid=uid, state=AssignmentState.RUNNING)
+        for instance, uid in (("one", host("a").node_uid), ("two", host("b").node_uid))
+    ]
+    made = cluster([host("a"), host("b")], rows, placed)
+    assert not any(is_replaced(made, row) for row in rows)
+    assert {one.workload_id: made.called(one.node_uid) for one in decide(made).place} == {
+        "one-web": "a",
+        "two-web": "b",
+    }

@@ -102,7 +102,9 @@ PLAIN = {
     "OneOff": "of app together terminal",
     "FilesRequest": "path into replica",
     "OutputsRequest": "path replica",
-    "DeployRequest": "copies workloads prune dry_run pull every timezone found compose idle privileged",
+    "AppSource": "folder repository",
+    "DeployRequest": "copies workloads prune dry_run pull every timezone found compose idle privileged source"
+    " named_by_folder",
     "Finding": "digest is_new before",
     "ObjectsRequest": "deployment together spread without",
     "ScaleRequest": "replicas",
