@@ -1,0 +1,261 @@
+"""The product's own coordinator, command line and supervisors in one process, on virtual time.
+
+Only the container engine (``engine.py``) and the native engine's connections (``line.py``) are replaced.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import logging
+import tempfile
+from collections.abc import Callable, Coroutine, Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import pytest
+
+from swarmlet import __version__
+from swarmlet.cli import cluster as command_line
+from swarmlet.coordinator import leader, startup
+from swarmlet.coordinator import wiring as wiring_module
+from swarmlet.coordinator.apps.registry import Registry
+from swarmlet.coordinator.host.listeners import ListenOptions
+from swarmlet.coordinator.mesh.hub import Hub
+from swarmlet.coordinator.nodes.streams import Streams
+from swarmlet.coordinator.state.names import is_over, is_replaced
+from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.store.commands import AdmitNode
+from swarmlet.coordinator.store.results import Snapshot
+from swarmlet.coordinator.wiring import CoordinatorConfig, Wiring
+from swarmlet.workloads import reconciler
+from tests.sim.app_life.engine import Program
+from tests.sim.app_life.line import Line
+from tests.sim.app_life.node import Node
+from tests.sim.app_life.virtual_time import Command, ThreadedLoop, Time, redirect_commands
+
+#: Seconds after which a command hangs.
+_LONGEST_S = 3600
+
+
+class Result(NamedTuple):
+    """The end of a command; ``code`` is ``None`` if it was killed."""
+
+    code: int | None
+    output: str
+
+
+class _Faults(logging.Handler):
+    """Keeps the tracebacks that the product logs."""
+
+    def __init__(self) -> None:
+        super().__init__(logging.ERROR)
+        self.found: list[str] = []
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if record.exc_info:
+            self.found.append(self.format(record))
+
+
+class World:
+    """A coordinator and the nodes ``a``, ``b`` and ``nas``, which shares the folder ``backups``."""
+
+    def __init__(self, folder: Path, on_program: Callable[[Program], None]) -> None:
+        self.folder, self._on_program = folder, on_program
+        self.clock = Time()
+        self.loop = ThreadedLoop(self.clock)
+        self.nodes: dict[str, Node] = {}
+        self.faults = _Faults()
+        self._wiring: Wiring | None = None
+        self._line: Line | None = None
+        self._leader: asyncio.Task | None = None
+        self._commands: list[Command] = []
+        #: How many more commands the store takes before its coordinator dies; ``None`` for all.
+        self.commands_left: int | None = None
+        self.leader_away_s = 3
+
+    def wait_for(self, work: Coroutine | asyncio.Future) -> Any:
+        return self.loop.run_until_complete(work)
+
+    def sleep(self, seconds: float) -> None:
+        self.wait_for(asyncio.sleep(seconds))
+
+    def list_running(self) -> list[Program]:
+        return [program for node in self.nodes.values() for program in node.engine.list_running()]
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether the coordinator is away, or replaces, moves or copies something."""
+        wiring = self._wiring
+        if self._line is None or wiring.cluster.rolling or wiring.cluster.holds:
+            return True
+        return any(not job.ended for job in wiring.transfers.jobs.views())
+
+    def read_store(self) -> Snapshot:
+        return self.wait_for(self._wiring.store.read(queries.snapshot))
+
+    def compare_records(self) -> str:
+        """Return how the apps in memory differ from the stored ones, if they do."""
+        stored, known = self.read_store(), self._wiring.cluster.apps
+        found = Registry(stored.apps, stored.instances)
+        is_same = (found.apps, found.instances) == (known.apps, known.instances)
+        return (
+            "" if is_same else f"stored {found.apps} {found.instances}, known {known.apps} {known.instances}"
+        )
+
+    def _check_records(self, command: object, _result: object) -> None:
+        """Note a running workload that its instance does not know, or that lacks its name on nodes."""
+        cluster = self._wiring.cluster
+        for row in cluster.workloads.values():
+            holder = cluster.apps.find_holder(row.spec.name)
+            is_known = holder == (row.spec.app, row.spec.own_name) and not is_replaced(cluster, row)
+            if row.instance and not is_known and not is_over(cluster, row):
+                self.faults.found.append(f"{row.spec.name} runs with the holder {holder} after {command}")
+
+    # ---- the command line
+
+    def begin(self, *words: str) -> Command:
+        """Start ``stratoswarm`` with these words."""
+        command = Command(self.loop, self.clock, functools.partial(command_line.main, words))
+        self._commands.append(command)
+        command.start()
+        return command
+
+    def finish(self, command: Command, seconds: float = _LONGEST_S) -> Result | None:
+        """Return the end of a command; ``None`` if it still runs after some seconds."""
+        self.wait_for(asyncio.wait([asyncio.wrap_future(command.ended, loop=self.loop)], timeout=seconds))
+        if not command.ended.done():
+            return None
+        command.join()
+        return Result(command.ended.result(), "".join(command.output))
+
+    def run(self, *words: str) -> Result:
+        """Run ``stratoswarm`` to its end."""
+        result = self.finish(command := self.begin(*words))
+        assert result is not None, f"{words} hangs: {''.join(command.output)}"
+        return result
+
+    def run_well(self, *words: str) -> str:
+        """Run a command that has to succeed, and return its output."""
+        code, output = self.run(*words)
+        assert code == 0, (words, output, self.faults.found)
+        return output
+
+    # ---- machines
+
+    def found(self) -> None:
+        self.run_well("cluster", "init")
+        self._leader = self.loop.create_task(self._lead())
+        self.sleep(1)
+        self.run_well("cluster", "create-join-token", "--allow", "docker,root", "--uses", "3")
+        self.wait_for(self._admit_nodes())
+        self.sleep(1)
+
+    async def _admit_nodes(self) -> None:
+        (token,) = await self._wiring.store.read(queries.tokens)
+        for number, name in enumerate(("a", "b", "nas"), 1):
+            node = Node(number, self.folder / name, self.clock, lambda: self._line, self._on_program)
+            self.nodes[name] = node
+            if name == "nas":
+                node.share("backups")
+            admit = AdmitNode(
+                at_ms=self.clock.wall_ms(), actor="sim", jti=token.jti, csr_key=f"{number:064x}",
+                node_uid=node.uid, name=name, asked_name=name, chain=(b"leaf", b"root"), serial=node.serial,
+                not_after_ms=2**50, profile=node.profile, capabilities=("docker", "root") * (name != "nas"),
+                clamped=(), version=__version__, seen=f"192.0.2.{number}",
+            )  # fmt: skip
+            await self._wiring.state_writer.apply(admit)
+            await self.switch_on(node)
+
+    async def switch_on(self, node: Node) -> None:
+        await node.switch_on(self._wiring.cluster.cluster.cluster_id)
+
+    async def _lead(self) -> None:
+        """Run a coordinator, and the next one a few seconds after each death."""
+        options = ListenOptions("127.0.0.1", 0, asked=False, second=None, advertise=())
+        config = CoordinatorConfig(self.folder / "cluster", options)
+        while True:
+            self._serving = asyncio.create_task(startup.serve(config, self.clock, asyncio.Event()))
+            try:
+                await asyncio.wait([self._serving])
+            finally:
+                self.kill_leader()
+                await asyncio.wait([self._serving])
+            if not self._serving.cancelled():
+                self.faults.found.append(f"the coordinator ended: {self._serving.exception()!r}")
+            await asyncio.sleep(self.leader_away_s)
+
+    def wire(self, *parts: Any) -> Wiring:
+        wiring = self._wiring = Wiring(*parts)
+        wiring.publishing.is_off = True  # it would open ports of this machine
+        wiring.state_writer.on_changed(self._check_records)
+        wiring.state_writer.on_changed(self._count_command)
+        self.loop.call_later(0.5, setattr, self, "_line", wiring.link)
+        return wiring
+
+    def _count_command(self, *_change: object) -> None:
+        if self.commands_left is not None:
+            self.commands_left -= 1
+            if self.commands_left <= 0:
+                self.commands_left = None
+                self.kill_leader()
+
+    def kill_leader(self) -> None:
+        """End the coordinator so that it stores and sends nothing more."""
+
+        async def refuse(*_command: object, **_how: object) -> None:
+            raise asyncio.CancelledError
+
+        self._line = None
+        if self._wiring is not None and not self._serving.done():
+            self._wiring.link.cut()
+            self._wiring.state_writer.apply = refuse
+            self._serving.cancel()
+
+    def close(self) -> None:
+        for command in self._commands:
+            command.is_killed = True
+        for node in self.nodes.values():
+            if node.is_on:
+                self.wait_for(node.cut_power())
+        if self._leader is not None:
+            self._leader.cancel()
+            self.wait_for(asyncio.wait([self._leader]))
+        for command in self._commands:
+            self.finish(command)
+        if rest := asyncio.all_tasks(self.loop):
+            for task in rest:
+                task.cancel()
+            self.wait_for(asyncio.wait(rest))
+        self.wait_for(self.loop.shutdown_asyncgens())
+        self.loop.close()
+
+
+@contextlib.contextmanager
+def open_world(on_program: Callable[[Program], None] = lambda _program: None) -> Iterator[World]:
+    """Yield a cluster in which nothing runs yet; ``on_program`` is told of each start of a container."""
+    with contextlib.ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory())).resolve()
+        patch = stack.enter_context(pytest.MonkeyPatch.context())
+        world = World(folder, on_program)
+        patch.chdir(folder)
+        for name, value in {
+            "STRATOSWARM_DATA_DIR": folder / "cluster",
+            "HOME": folder,
+            "XDG_CONFIG_HOME": folder / "config",
+            "DOCKER_HOST": f"unix://{folder}/no-engine",
+            "PATH": folder / "no-programs",
+        }.items():
+            patch.setenv(name, str(value))
+        patch.setattr(wiring_module, "Link", Line)
+        patch.setattr(wiring_module, "Hub", lambda line, *parts: Hub(line.native, *parts))
+        patch.setattr(leader, "Wiring", world.wire)
+        patch.setattr(Streams, "open_stream", lambda _, uid, end: world._wiring.link.open_stream(uid, end))
+        patch.setattr(reconciler, "Drivers", lambda given, _make: given.whole)
+        logging.getLogger().addHandler(world.faults)
+        stack.callback(logging.getLogger().removeHandler, world.faults)
+        stack.enter_context(redirect_commands(patch))
+        stack.callback(world.close)
+        world.found()
+        yield world

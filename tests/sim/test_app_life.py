@@ -1,0 +1,261 @@
+"""An app keeps the promises of ``app_life/life.py`` through any sequence of operations and failures.
+
+``KNOWN`` lists where the product still breaks one. Each row has a case that is expected to fail, so a repair
+shows, and the row then has to go. For more lives: ``make explore TIMES=100 TESTS=FILE``.
+"""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from tests.sim.app_life.life import BrokenPromiseError, Life, Mishap, Promise, begin_life
+from tests.sim.app_life.user import User
+
+LIVES, STEPS = 8, 10
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    if "number" in metafunc.fixturenames:
+        metafunc.parametrize("number", range(LIVES * (metafunc.config.getoption("--explore") or 1)))
+
+
+def test_a_random_life_breaks_no_other_promise(seed, number) -> None:
+    def is_known(broken: BrokenPromiseError) -> bool:
+        return any((broken.promise, operation) in KNOWN for operation in broken.operations)
+
+    with begin_life(is_known) as life:
+        try:
+            User(life, random.Random(f"{seed}/{number}")).live(STEPS)
+        except BrokenPromiseError as broken:
+            if not is_known(broken):
+                raise
+
+
+def test_an_ordinary_life_keeps_every_promise() -> None:
+    with begin_life() as life:
+        life.deploy()
+        life.back_up()
+        life.change_image("web")
+        life.mishap = Mishap("leader", 2)
+        life.deploy()
+        life.roll_back()
+        life.deploy_bad("web")
+        life.move()
+        life.stop()
+        life.run_stranger("db")
+        life.start()
+        life.restore_data(life.backups[0])
+        life.back_up(to_folder=True)
+        life.recover()
+        life.let_days_pass()
+        life.remove(with_volumes=True)
+        life.restore(life.backups[0])
+        life.cut_power()
+
+
+@pytest.mark.parametrize("promise", [Promise.DATA, Promise.SERVICES])
+def test_the_model_notices_a_lost_write_and_a_lost_service(promise) -> None:
+    with begin_life() as life:
+        life.deploy()
+        if promise is Promise.DATA:
+            (database,) = (one for one in life.world.list_running() if one.folders)
+            (database.folders["data"] / "journal").unlink()
+        else:
+            life.world.run_well("stop", "shop/web")
+        with pytest.raises(BrokenPromiseError) as broken:
+            life.check()
+        assert broken.value.promise is promise
+
+
+# ---- what is still broken; each case gets an app that has just been deployed
+
+#: The shortest story of each promise that an operation still breaks.
+KNOWN = {}
+
+
+def known(promise: Promise, operation: str):
+    return lambda story: KNOWN.setdefault((promise, operation), story)
+
+
+def add_migration(life: Life) -> None:
+    life.change_image("migrate")
+    life.deploy()
+
+
+@known(Promise.JOBS, "deploy")
+def deploy_a_stopped_app(life: Life) -> None:
+    add_migration(life)
+    life.stop()
+    life.deploy()
+
+
+@known(Promise.JOBS, "bad deploy")
+def fail_to_deploy_a_stopped_service(life: Life) -> None:
+    add_migration(life)
+    life.stop_service("db")
+    life.deploy_bad("web")
+
+
+@known(Promise.JOBS, "start")
+def start_after_a_migration(life: Life) -> None:
+    add_migration(life)
+    life.stop()
+    life.start()
+
+
+@known(Promise.JOBS, "migrate")
+def move_after_a_migration(life: Life) -> None:
+    add_migration(life)
+    life.move()
+
+
+@known(Promise.JOBS, "restore")
+def restore_after_a_migration(life: Life) -> None:
+    add_migration(life)
+    life.back_up()
+    life.restore(life.backups[0])
+
+
+@known(Promise.JOBS, "restore --only")
+def restore_a_volume_after_a_migration(life: Life) -> None:
+    add_migration(life)
+    life.back_up()
+    life.restore_data(life.backups[0])
+
+
+@known(Promise.JOBS, "recover")
+def recover_after_a_migration(life: Life) -> None:
+    add_migration(life)
+    life.back_up(to_folder=True)
+    life.recover()
+
+
+@known(Promise.RESULT, "deploy")
+def rename_a_service_with_a_shared_volume(life: Life) -> None:
+    add_migration(life)
+    life.rename("db", "store")
+    life.deploy(prune=True)
+
+
+@known(Promise.RESULT, "rollback")
+def roll_back_a_port(life: Life) -> None:
+    life.change_port("web")
+    life.deploy()
+    life.roll_back()
+
+
+@known(Promise.RESULT, "migrate")
+def move_after_a_recovery(life: Life) -> None:
+    add_migration(life)
+    life.back_up(to_folder=True)
+    life.move()
+    life.recover()
+    life.move()
+
+
+@known(Promise.DATA, "rm")
+def lose_the_leader_while_removing_volumes(life: Life) -> None:
+    life.mishap, life.world.leader_away_s = Mishap("leader", 1), 300
+    life.remove(with_volumes=True)
+
+
+@known(Promise.RESULT, "recover")
+def recover_an_app_that_has_gained_a_volume(life: Life) -> None:
+    life.back_up(to_folder=True)
+    life.add_service("cache", "files")
+    life.deploy()
+    life.recover()
+
+
+@known(Promise.SERVICES, "bad deploy")
+def fail_to_deploy_without_a_service(life: Life) -> None:
+    del life.file["db"]
+    life.deploy_bad("web", prune=True)
+
+
+@known(Promise.SERVICES, "rollback")
+def roll_back_after_a_restart(life: Life) -> None:
+    life.change_image("web")
+    life.change_image("db")
+    life.deploy()
+    life.restart()
+    life.roll_back()
+
+
+@known(Promise.SERVICES, "deploy")
+def rename_a_service_back(life: Life) -> None:
+    add_migration(life)
+    life.stop_service("db")
+    life.rename("db", "store")
+    life.deploy()
+    life.rename("store", "db")
+    life.deploy()
+
+
+@known(Promise.SERVICES, "stop")
+def lose_the_leader_while_stopping(life: Life) -> None:
+    life.mishap, life.world.leader_away_s = Mishap("leader", 1), 300
+    life.stop()
+
+
+@known(Promise.SERVICES, "start")
+def stop_and_start_during_a_bad_update(life: Life) -> None:
+    life.mishap = Mishap("overlap", 2)
+    life.deploy_bad("web")
+    life.stop()
+    life.start()
+
+
+@known(Promise.SERVICES, "restore")
+def restore_an_app_that_has_gained_a_service(life: Life) -> None:
+    life.back_up()
+    life.add_service("cache", "")
+    life.deploy()
+    life.restore(life.backups[0])
+
+
+@known(Promise.SERVICES, "recover")
+def recover_an_app_that_has_gained_a_service(life: Life) -> None:
+    life.back_up(to_folder=True)
+    life.add_service("cache", "")
+    life.deploy()
+    life.recover()
+
+
+@known(Promise.SETTINGS, "deploy")
+def turn_on_pulls_without_a_service(life: Life) -> None:
+    del life.file["db"]
+    life.deploy(pulls=True)
+
+
+@known(Promise.SETTINGS, "bad deploy")
+def fail_to_deploy_another_port(life: Life) -> None:
+    life.change_port("web")
+    life.deploy_bad("db")
+
+
+@known(Promise.SETTINGS, "rollback")
+def roll_back_a_port_after_another_update(life: Life) -> None:
+    life.restart()
+    life.change_port("web")
+    life.deploy()
+    life.roll_back()
+
+
+@known(Promise.SETTINGS, "restore")
+def restore_after_turning_off_pulls(life: Life) -> None:
+    life.deploy(pulls=True)
+    life.back_up()
+    life.deploy(pulls=False)
+    life.restore(life.backups[0])
+
+
+@pytest.mark.parametrize("row", KNOWN, ids=lambda row: KNOWN[row].__name__)
+def test_a_known_fault_is_still_there(row) -> None:
+    with begin_life(lambda broken: broken.promise is not row[0]) as life:
+        life.deploy()
+        with pytest.raises(BrokenPromiseError) as broken:
+            KNOWN[row](life)
+    assert (broken.value.promise, broken.value.operations[-1]) == row, broken.value
