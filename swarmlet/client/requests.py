@@ -38,6 +38,7 @@ from swarmlet.model.pulls import Finding, Pulled
 from swarmlet.model.releases import Release
 from swarmlet.model.requests import (
     ApproveRequest,
+    AppSource,
     AttachRequest,
     AvailabilityRequest,
     DeployRequest,
@@ -99,6 +100,7 @@ from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest, Upd
 __all__ = [
     "Access",
     "ApiPortRequest",
+    "AppSource",
     "ApproveRequest",
     "AttachRequest",
     "Availability",

@@ -12,7 +12,6 @@ from typing import Annotated
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from swarmlet.model.app_source import AppSource
 from swarmlet.model.membership import Availability
 from swarmlet.model.names import LABEL_KEY, LABEL_VALUE
 from swarmlet.model.pulls import Finding
@@ -168,6 +167,23 @@ class Placing(enum.StrEnum):
 
     FITTING = "fitting"  # they are spread over nodes, with a warning
     TOGETHER = "together"  # they are refused
+
+
+class AppSource(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A project's ``folder`` as ``MACHINE:PATH``, and its ``repository`` as ``HOST/PATH``, if any."""
+
+    folder: Annotated[str, limits(min_length=1, max_length=4400)]
+    repository: Annotated[str, limits(max_length=4400)] = ""
+
+    def is_same_project(self, other: AppSource) -> bool:
+        """Return whether two sources are clones of one project, or else are one folder."""
+        if self.repository and other.repository:
+            return self.repository == other.repository
+        return self.folder == other.folder
+
+    def describe(self) -> str:
+        """Return the name by which a person recognizes the project."""
+        return self.repository or self.folder
 
 
 class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):

@@ -238,7 +238,7 @@ def fail_to_deploy_another_port(life: Life) -> None:
 
 @known(Promise.SETTINGS, "rollback")
 def roll_back_a_port_after_another_update(life: Life) -> None:
-    life.restart()
+    life.world.run_well("restart", "shop/db")
     life.change_port("web")
     life.deploy()
     life.roll_back()

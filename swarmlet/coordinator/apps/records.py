@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from swarmlet.model.app_source import AppSource
 from swarmlet.model.records import InstanceId
+from swarmlet.model.requests import AppSource
 
 
 class App(msgspec.Struct, frozen=True):

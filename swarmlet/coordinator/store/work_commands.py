@@ -6,9 +6,9 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.coordinator.store.command import Command
-from swarmlet.model.app_source import AppSource
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import VersionRecord, WorkloadRecord
+from swarmlet.model.requests import AppSource
 from swarmlet.model.rollout import Dropped, Rollout
 from swarmlet.model.spec import Secret
 from swarmlet.model.workload import ClosedEnv, Observation, WorkloadSpec

@@ -7,8 +7,7 @@ from msgspec import UNSET, UnsetType
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_latest
 from swarmlet.errors import invalid_request
-from swarmlet.model.app_source import AppSource
-from swarmlet.model.requests import DeployRequest
+from swarmlet.model.requests import AppSource, DeployRequest
 
 
 def refuse_other_project(cluster: ClusterState, request: DeployRequest) -> None:

@@ -6,8 +6,7 @@ import subprocess
 
 import pytest
 
-from swarmlet.client.deploy.project_source import find_source
-from swarmlet.model.app_source import name_repository
+from swarmlet.client.deploy.project_source import find_source, name_repository
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from swarmlet.coordinator.apps.adoption import adopt_apps
 from swarmlet.coordinator.store import commands as c
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store import work_commands as cw
-from swarmlet.model.app_source import AppSource
+from swarmlet.model.requests import AppSource
 from tests.fakes.history import T0, Bench, dump, init
 from tests.fakes.records import spec
 
