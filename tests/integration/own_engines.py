@@ -47,9 +47,11 @@ class Cell:
         network = ["nsenter", f"--net=/var/run/netns/{host.namespace}"] if host else ["unshare", "--net"]
         # Podman searches dpkg's lists for seconds, and they know nothing of these programs.
         programs = f"mount --bind {_USR} /usr && mount -t tmpfs none /var/lib/dpkg || exit; " if _USR else ""
+        # Podman's DNS server would fail on the networks that an ended cell has left in its configuration.
+        names = "mkdir -p /run/containers && mount -t tmpfs none /run/containers || exit; "
         self._outer = subprocess.Popen(
             [*network, "unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "--mount", "--",
-             "sh", "-c", f"{programs}ip link set lo up; echo up; while :; do sleep 1; done"],
+             "sh", "-c", f"{programs}{names}ip link set lo up; echo up; while :; do sleep 1; done"],
             stdout=subprocess.PIPE, text=True,
         )  # fmt: skip
         assert self._outer.stdout is not None

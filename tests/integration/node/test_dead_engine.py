@@ -58,9 +58,12 @@ class Shop:
     def problems(self) -> list[str]:
         return [f"{one['summary']}: {one['detail']}" for one in self.world.ask("/v1/problems")["items"]]
 
+    def connect(self) -> contextlib.closing:
+        return contextlib.closing(own.answering(self.socket, self.cell.place / "log"))
+
     def starts(self) -> dict[str, str]:
         """Return when each running container of a workload started."""
-        with contextlib.closing(own.answering(self.socket, self.cell.place / "log")) as engine:
+        with self.connect() as engine:
             found = (one["Id"] for one in engine.containers() if one["Image"].startswith("shell"))
             return {one: engine.inspect_container(one)["State"]["StartedAt"] for one in found}
 
@@ -110,6 +113,10 @@ def test_containers_that_outlive_their_engine_are_not_restarted_and_keep_their_e
         before = one.starts()
         world.stratoswarm_ok("run", "-d", "--name", "task", "shell", "--", "sleep", "8")
         eventually(lambda: one.count("task") == [1], "the task")
+        # Some engines forget how a container ended while they were away, and report 255.
+        with one.connect() as engine:
+            control = engine.create_container("shell", ["sleep", "8"], network_disabled=True)
+            engine.start(control)
 
         own.stop_dockerd(one.cell)
         one.wait_for_trouble()
@@ -126,11 +133,19 @@ def test_containers_that_outlive_their_engine_are_not_restarted_and_keep_their_e
         one.wait_for_trouble()
 
         one.start_engine()
+        with one.connect() as engine:
+            exit_code = engine.wait(control)["StatusCode"]
+        eventually(lambda: one.workload("task").get("exit_code") == exit_code, "the task's exit code", 90)
+        task = one.workload("task")
+        world.stratoswarm_ok("stop", "task")
         one.wait_for_recovery()
         assert one.starts() == before
-        web, task = one.workload("shop/web"), one.workload("task")
+        web = one.workload("shop/web")
         assert (web["running"], web["reason"], web["assignments"][0]["restarts"]) == (1, "", 0)
-        assert (task["state"], task["assignments"][0]["restarts"]) == ("succeeded", 0)
+        assert (task["state"], task["assignments"][0]["restarts"]) == (
+            "failed" if exit_code else "succeeded",
+            0,
+        )
 
 
 @pytest.mark.parametrize("live_restore", [False, True])

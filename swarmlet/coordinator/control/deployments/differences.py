@@ -79,13 +79,22 @@ def _list_absent(
     for row in members:
         if row.spec.own_name in services or row.spec.name in names:  # a renamed service has an heir
             continue
-        # If the deployment fails, the versions that come back cannot start without the jobs that they await.
-        is_awaited = ends_by_itself(row.spec) and awaited_among([row.spec], by=staying)
-        is_deleted = row.stopping and row.spec.pod
-        if is_over(cluster, row):
-            yield from [row] if prune and not is_awaited and not is_deleted else []
-        elif prune or not _is_idle(row):
+        if not is_over(cluster, row):
+            if prune or not _is_idle(row):
+                yield row
+        elif prune and _may_prune_ended(row, staying):
             yield row
+
+
+def _may_prune_ended(row: WorkloadRecord, staying: Sequence[WorkloadSpec]) -> bool:
+    """Return whether pruning drops a workload that has ended.
+
+    A stopped pod was deleted already. A job stays while a deployed version waits for it: if this deployment
+    fails, that version comes back and could not start without the job.
+    """
+    if row.stopping and row.spec.pod:
+        return False
+    return not (ends_by_itself(row.spec) and awaited_among([row.spec], by=staying))
 
 
 def list_ending(cluster: ClusterState, diffs: Sequence[Difference]) -> list[str]:
