@@ -64,8 +64,11 @@ def test_join_in_a_terminal_shows_six_steps_and_ends_by_control_c(cluster: Fleet
     step = re.search(r"stratoswarm (cluster create-join-token --replace (\S+))", refused)
     assert step, refused
     cluster.show(JOIN, token=cluster.stratoswarm_ok(*step[1].split(), "-q").strip()).says(READY)
-    nodes = cluster.ask("/v1/nodes")["items"]
-    assert [node["state"] for node in nodes if node["name"] == step[2]] == ["ready"]
+
+    def list_states() -> list[str]:
+        return [node["state"] for node in cluster.ask("/v1/nodes")["items"] if node["name"] == step[2]]
+
+    eventually(lambda: list_states() == ["ready"], "one ready node of that name")
 
 
 DISCOVER_AND_JOIN = """
