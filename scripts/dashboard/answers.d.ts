@@ -34,6 +34,11 @@ type Version = {
   version: number; at_ms: number | null; by: string; image: string | null; changes: string[] | null; is_current: boolean;
   failure: string; failed_ms: number | null;
 };
+type RevisionPart = { service: string; change: string; version: number; image: string | null; changes: string[] | null; is_job?: boolean };
+type Revision = {
+  revision: number; at_ms: number | null; by: string; parts: RevisionPart[]; rollback: RevisionPart[]; is_current: boolean;
+  failure: string; failed_ms: number | null;
+};
 type UsageHistory = { from_ms: number; step_ms: number; cpu_permille: (number | null)[]; memory_used: (number | null)[] };
 
 type Volume = {

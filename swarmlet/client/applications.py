@@ -41,18 +41,6 @@ def in_start_order(apps: Sequence[str], api: Api) -> list[WorkloadView]:
     return ordered(running, sorted(members(apps, api, ended=True), key=lambda item: item.created_ms))
 
 
-def last_updated(services: Iterable[WorkloadView], api: Api) -> list[str]:
-    """Return the names of the services that the newest update changed.
-
-    Those that are rolled back already are left out, unless all of them are.
-    """
-    updates = {item.name: item.update for item in services if item.update}
-    newest = {ref: api.workloads.versions(ref).items[0] for ref in updates}
-    last_ms = max((version.at_ms or 0 for version in newest.values()), default=0)
-    changed = [ref for ref, version in newest.items() if (version.at_ms or 0) == last_ms]
-    return [ref for ref in changed if newest[ref].is_current or updates[ref].opens_ms] or changed
-
-
 def remove_objects(apps: Iterable[str], api: Api) -> None:
     """Remove the objects of stopped applications, if they have any, so that none starts a workload again."""
     for app in apps:

@@ -69,7 +69,10 @@ def change_status(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
         over = wait.is_over(item)
         return ChangeStatus("has stopped" if over else "is stopping", End.THROUGH if over else None)
     if item.state in {WorkloadState.STOPPING, WorkloadState.STOPPED}:
-        return ChangeStatus("was stopped by a user", End.FAILED)
+        is_taken_back = cause_of(item).kind == CauseKind.ROLLED_BACK
+        return ChangeStatus(
+            f"was stopped{_because(item.reason) if is_taken_back else ' by a user'}", End.FAILED
+        )
     if item.version > expected.version:
         return ChangeStatus(f"is now at version {item.version}", End.OVERTAKEN)
     update_status = None if item.update is None else _update_status(expected, item, item.update)
@@ -108,10 +111,6 @@ def in_application(status: ChangeStatus, item: WorkloadView, neighbours: Neighbo
     is_awaited = item.spec.together and not neighbours.awaited.isdisjoint(item.spec.together.names)
     if not is_awaited or not ends_by_itself(item.spec):
         return status
-    if item.state in {WorkloadState.STOPPING, WorkloadState.STOPPED} and status.end is End.FAILED:
-        return status._replace(
-            said="was stopped by a user, or because an earlier part of the deployment failed"
-        )
     return status._replace(end=None) if item.state is WorkloadState.RUNNING and item.wanted else status
 
 

@@ -91,7 +91,7 @@ from swarmlet.model.spec import (
     Volume,
 )
 from swarmlet.model.update_policy import OnFailure, Order
-from swarmlet.model.versions import RollbackRequest
+from swarmlet.model.versions import AppRollbackRequest, RollbackRequest
 from swarmlet.model.views import Goal
 from swarmlet.model.volumes import FolderCopy
 from swarmlet.model.workload import Kind, OneOff, OnPartition, Resources, RestartPolicy
@@ -100,6 +100,7 @@ from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest, Upd
 __all__ = [
     "Access",
     "ApiPortRequest",
+    "AppRollbackRequest",
     "AppSource",
     "ApproveRequest",
     "AttachRequest",

@@ -28,7 +28,7 @@ from swarmlet.client.progress import (
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.transport import riding
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.model.causes import cause_of
+from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.names import few
 from swarmlet.model.rollout import PROBATION_MS, Obstacle, Phase
@@ -115,7 +115,8 @@ def follow(
                 if status.end is not End.THROUGH and item.spec.together and not item.running:
                     neighbours.failed.update(item.spec.together.names)
                 wait.warn_of_replicas(item, reporter)
-                error = failure(followed.told, item, status)
+                is_told = cause_of(item).kind == CauseKind.ROLLED_BACK and any(one.failure for one in results)
+                error = None if is_told else failure(followed.told, item, status)
                 results.append(Ended(followed.told, item, status.said, error, followed.was_awaited))
                 yield results[-1]
                 is_lost = status.end is End.HOMELESS and cause_of(item).code == LOST

@@ -130,7 +130,7 @@ class Wiring:
         self.data_keys, self.keep_keys = keys.data, keys.files.keep_data_keys
         self.cluster = cluster = ClusterState(snapshot.cluster, keys.data, is_here)
         if snapshot.cluster.keeps_apps:
-            cluster.load_apps(Registry(snapshot.apps, snapshot.instances))
+            cluster.load_apps(Registry(snapshot.apps, snapshot.instances, snapshot.definitions))
         cluster.load(
             (*snapshot.past_keepers, *snapshot.nodes),
             snapshot.workloads,

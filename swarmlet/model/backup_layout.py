@@ -7,6 +7,7 @@ APPLICATION: Final = "application"
 DEPLOYMENT: Final = "deployment.json"
 IMAGES: Final = "images.json"
 IDENTITIES: Final = "identities.json"
+DONE: Final = "done.json"
 CONTENT: Final = "content"
 #: The source of that tree; no node has this name.
 COORDINATOR: Final = "the coordinator"

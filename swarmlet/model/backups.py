@@ -187,7 +187,8 @@ class RestoreRequest(msgspec.Struct, frozen=True, kw_only=True):
     with the node for each; the request itself has that answer as ``nodes``. Data that is there is refused,
     unless ``replace``. With ``only``, the other volumes stay, and so does the version that is deployed.
     ``identities`` tells of the workloads that ran by a tag alone which image that was. ``made_ms`` is the
-    time of the backup.
+    time of the backup. ``done`` has the jobs that had succeeded on its data, each with a digest of what it
+    did; without it all tasks count as done.
     """
 
     deployment: DeployRequest
@@ -200,6 +201,9 @@ class RestoreRequest(msgspec.Struct, frozen=True, kw_only=True):
         Annotated[dict[Name, Annotated[str, limits(max_length=127)]], limits(max_length=4096)] | UnsetType
     ) = UNSET
     made_ms: Annotated[int, limits(ge=0, le=1 << 53)] | UnsetType = UNSET
+    done: (
+        Annotated[dict[Name, Annotated[str, limits(max_length=64)]], limits(max_length=4096)] | UnsetType
+    ) = UNSET
 
 
 class RestorePlan(View, frozen=True, kw_only=True):

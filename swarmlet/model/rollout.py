@@ -116,6 +116,7 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         restored: Set if a restore of the cluster brought the workload back: nodes may have later versions.
         witnesses: The numbers of a daemon's replicas that worked until the running update replaced them.
         latecomers: Those that worked too, and were replaced after an outage or a long wait.
+        inherited: Whether it is a job that had already succeeded on its data, and so gets no replica.
     """
 
     revision: int = 0
@@ -153,6 +154,7 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     restored: Restored | None = None
     witnesses: str = ""
     latecomers: str = ""
+    inherited: bool = False
 
     @property
     def active(self) -> bool:
@@ -303,6 +305,7 @@ def begun(rollout: Rollout, before: int, now_ms: int, *, canary: bool) -> Rollou
         next=None,
         opens_ms=0,
         at_once=False,
+        inherited=False,
         probation=_probation(rollout, before if settled else rollout.good, now_ms),
     )
 

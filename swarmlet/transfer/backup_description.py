@@ -8,7 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.errors import Code, error, usage_error
-from swarmlet.model.backup_layout import APPLICATION, CLUSTER_TREE, DEPLOYMENT, IDENTITIES, IMAGES
+from swarmlet.model.backup_layout import APPLICATION, CLUSTER_TREE, DEPLOYMENT, DONE, IDENTITIES, IMAGES
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.workload import name_privileges
 from swarmlet.transfer.archive import Listed
@@ -27,12 +27,14 @@ class Description(NamedTuple):
         deployment: The request that deploys it.
         images: The digest of each pushed image by its name.
         identities: The identity of the image of each workload that ran by a tag alone.
+        done: The fingerprint of each job that had succeeded on the data; backups of 0.4.0 do not say.
     """
 
     volumes: tuple[Listed, ...]
     deployment: DeployRequest
     images: dict[str, str]
     identities: dict[str, str]
+    done: dict[str, str] | None = None
 
 
 def read_description(summary: Summary) -> Description:
@@ -65,4 +67,5 @@ def read_description(summary: Summary) -> Description:
         replace(deployment, workloads=workloads),
         read(IMAGES, dict[str, str]),
         read(IDENTITIES, dict[str, str], b"{}"),
+        read(DONE, dict[str, str]) if DONE in summary.texts else None,
     )

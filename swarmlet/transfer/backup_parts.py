@@ -10,7 +10,7 @@ import msgspec
 
 from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import BackupPart, SummaryPart, UploadPart
-from swarmlet.model.backup_layout import APPLICATION, CONTENT, DEPLOYMENT, IDENTITIES, IMAGES
+from swarmlet.model.backup_layout import APPLICATION, CONTENT, DEPLOYMENT, DONE, IDENTITIES, IMAGES
 from swarmlet.model.names import is_digest
 from swarmlet.transfer.archive import Archive, Manifest
 from swarmlet.transfer.channel import Channel
@@ -50,7 +50,7 @@ def summary_of(backup: Archive, path: str) -> Summary:
         folder, _, digest = name.partition("/")
         if content and folder == CONTENT and is_digest(digest):
             uploads[digest] = entry.size
-        elif content and name in {DEPLOYMENT, IMAGES, IDENTITIES}:
+        elif content and name in {DEPLOYMENT, IMAGES, IDENTITIES, DONE}:
             if entry.size > MOST_TEXT:
                 raise error(
                     Code.VOLUME_BACKUP_DAMAGED, path=path, detail=f"{name} in the backup is too large"

@@ -57,7 +57,7 @@ def choose(manifest: Manifest, described: Description, options: RestoreOptions) 
     Raises:
         SwarmletError: ``SWL-400``: a name in ``only`` fits no volume, or those of several workloads.
     """
-    volumes, deployment, images, identities = described
+    volumes, deployment, images, identities, done = described
     chosen = _chosen([tree.name for tree in volumes], options.only, manifest.name)
     spared = _of_other_nodes(chosen, options)
     chosen -= spared
@@ -74,6 +74,7 @@ def choose(manifest: Manifest, described: Description, options: RestoreOptions) 
         replace=options.replace,
         only=bool(options.only),
         identities={only_workload or one: identity for one, identity in identities.items()} or UNSET,
+        done=UNSET if done is None else done,
         made_ms=UNSET if name else manifest.made_ms,
     )
     return Choice(request, trees, images, bool(name), tuple(sorted({*map(short_name, spared)})))

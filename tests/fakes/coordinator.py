@@ -11,6 +11,7 @@ from typing import Any
 
 from swarmlet import _native
 from swarmlet.clock import SystemClock
+from swarmlet.coordinator.apps.registry import Registry
 from swarmlet.coordinator.nodes.image_requests import FetchedImage
 from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.nodes.node_states import NodeStates
@@ -121,11 +122,13 @@ async def inside(directory: Path, *, planning: bool = True) -> AsyncIterator[Ins
                     intermediate=b"intermediate",
                     token_kid=bytes(8),
                     token_key=bytes(32),
+                    keeps_apps=True,
                 )
             )
         snapshot = await store.read(queries.snapshot)
         assert snapshot.cluster is not None
         cluster = ClusterState(snapshot.cluster, KEYS)
+        cluster.load_apps(Registry(snapshot.apps, snapshot.instances, snapshot.definitions))
         cluster.load(snapshot.nodes, snapshot.workloads, snapshot.assignments)
         state_writer = StateWriter(store, cluster, tasks)
         registry = NodeStates(Terms())

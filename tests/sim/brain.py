@@ -9,6 +9,7 @@ import contextlib
 from collections.abc import Callable
 from pathlib import Path
 
+from swarmlet.coordinator.apps.registry import Registry
 from swarmlet.coordinator.nodes.dispatcher import Dispatch, wanted
 from swarmlet.coordinator.nodes.lease_grants import Terms
 from swarmlet.coordinator.nodes.node_states import NodeStates
@@ -73,7 +74,7 @@ class Brain:
         self.apply(
             InitCluster(
                 at_ms=0, actor="sim", cluster_id="ab" * 16, name="sim", root=b"r", intermediate=b"i",
-                token_kid=bytes(8), token_key=bytes(32),
+                token_kid=bytes(8), token_key=bytes(32), keeps_apps=True,
             )
         )  # fmt: skip
         self.apply(MintToken(at_ms=0, actor="sim", jti="aa", claims=b"", expires_ms=2**50, max_uses=10**6))
@@ -86,6 +87,7 @@ class Brain:
         self._life += 1
         snapshot = queries.snapshot(self._db)
         self.cluster = ClusterState(snapshot.cluster)
+        self.cluster.load_apps(Registry(snapshot.apps, snapshot.instances, snapshot.definitions))
         self.cluster.load(snapshot.nodes, snapshot.workloads, snapshot.assignments, snapshot.versions)
         for uid, generation in snapshot.generations.items():
             self.cluster.put_generation(uid, generation)
@@ -142,6 +144,7 @@ class Brain:
 
     def _follow(self, result: Result) -> None:
         touched = queries.changed_records(self._db, result)
+        self.cluster.follow_apps(result, touched)
         for version in touched.versions:
             self.cluster.put_version(version)
         for workload in touched.workloads:

@@ -69,14 +69,14 @@ def test_the_model_notices_a_lost_write_and_a_lost_service(promise) -> None:
         assert broken.value.promise is promise
 
 
-# ---- what is still broken; each case gets an app that has just been deployed
+# ---- stories that random lives meet only now and then; each gets an app that has just been deployed
 
-#: The shortest story of each promise that an operation still breaks.
-KNOWN = {}
+STORIES = []
 
 
-def known(promise: Promise, operation: str):
-    return lambda story: KNOWN.setdefault((promise, operation), story)
+def story(tell):
+    STORIES.append(tell)
+    return tell
 
 
 def add_migration(life: Life) -> None:
@@ -84,52 +84,197 @@ def add_migration(life: Life) -> None:
     life.deploy()
 
 
-@known(Promise.JOBS, "deploy")
+@story
 def deploy_a_stopped_app(life: Life) -> None:
     add_migration(life)
     life.stop()
     life.deploy()
 
 
-@known(Promise.JOBS, "bad deploy")
+@story
 def fail_to_deploy_a_stopped_service(life: Life) -> None:
     add_migration(life)
     life.stop_service("db")
     life.deploy_bad("web")
 
 
-@known(Promise.JOBS, "start")
+@story
 def start_after_a_migration(life: Life) -> None:
     add_migration(life)
     life.stop()
     life.start()
 
 
-@known(Promise.JOBS, "migrate")
+@story
 def move_after_a_migration(life: Life) -> None:
     add_migration(life)
     life.move()
 
 
-@known(Promise.JOBS, "restore")
+@story
 def restore_after_a_migration(life: Life) -> None:
     add_migration(life)
     life.back_up()
     life.restore(life.backups[0])
 
 
-@known(Promise.JOBS, "restore --only")
+@story
 def restore_a_volume_after_a_migration(life: Life) -> None:
     add_migration(life)
     life.back_up()
     life.restore_data(life.backups[0])
 
 
-@known(Promise.JOBS, "recover")
+@story
 def recover_after_a_migration(life: Life) -> None:
     add_migration(life)
     life.back_up(to_folder=True)
     life.recover()
+
+
+@story
+def roll_back_after_a_restart(life: Life) -> None:
+    life.change_image("web")
+    life.change_image("db")
+    life.deploy()
+    life.restart()
+    life.roll_back()
+
+
+@story
+def roll_back_a_port(life: Life) -> None:
+    life.change_port("web")
+    life.deploy()
+    life.roll_back()
+
+
+@story
+def lose_the_leader_while_stopping(life: Life) -> None:
+    life.mishap, life.world.leader_away_s = Mishap("leader", 1), 300
+    life.stop()
+
+
+@story
+def stop_and_start_during_a_bad_update(life: Life) -> None:
+    life.mishap = Mishap("overlap", 2)
+    life.deploy_bad("web")
+    life.stop()
+    life.start()
+
+
+@story
+def restore_an_app_that_has_gained_a_service(life: Life) -> None:
+    life.back_up()
+    life.add_service("cache", "")
+    life.deploy()
+    life.restore(life.backups[0])
+
+
+@story
+def fail_to_deploy_without_a_service(life: Life) -> None:
+    del life.file["db"]
+    life.deploy_bad("web", prune=True)
+
+
+@story
+def recover_an_app_that_has_gained_a_service(life: Life) -> None:
+    life.back_up(to_folder=True)
+    life.add_service("cache", "")
+    life.deploy()
+    life.recover()
+
+
+@story
+def fail_to_deploy_another_port(life: Life) -> None:
+    life.change_port("web")
+    life.deploy_bad("db")
+
+
+@story
+def turn_on_pulls_without_a_service(life: Life) -> None:
+    del life.file["db"]
+    life.deploy(pulls=True)
+
+
+@story
+def roll_back_a_port_after_another_update(life: Life) -> None:
+    life.world.run_well("restart", "shop/db")
+    life.change_port("web")
+    life.deploy()
+    life.roll_back()
+
+
+@story
+def restore_after_turning_off_pulls(life: Life) -> None:
+    life.deploy(pulls=True)
+    life.back_up()
+    life.deploy(pulls=False)
+    life.restore(life.backups[0])
+
+
+@story
+def rename_the_owner_of_a_jobs_volume(life: Life) -> None:
+    life.change_image("seed")
+    life.deploy()
+    life.stop()
+    life.rename("db", "store")
+    life.deploy()
+
+
+@story
+def fail_to_rename_a_stopped_service(life: Life) -> None:
+    life.stop_service("db")
+    life.rename("db", "store")
+    life.deploy_bad("store")
+    life.start()
+
+
+@story
+def fail_to_migrate_a_stopped_app(life: Life) -> None:
+    add_migration(life)
+    life.stop()
+    life.deploy_bad("migrate")
+
+
+@story
+def restore_an_app_elsewhere_that_has_other_services_now(life: Life) -> None:
+    life.change_image("seed")
+    life.deploy()
+    life.back_up()
+    del life.file["seed"]
+    life.rename("web", "store")
+    life.add_service("cache", "files")
+    life.deploy(prune=True)
+    life.restore(life.backups[0], elsewhere=True)
+
+
+@story
+def restore_a_volume_that_has_another_owner_now(life: Life) -> None:
+    life.change_image("seed")
+    life.deploy()
+    life.back_up()
+    life.stop_service("db")
+    life.rename("db", "store")
+    life.deploy()
+    life.remove(with_volumes=True)
+    life.restore(life.backups[0])
+
+
+@pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
+def test_a_story_keeps_every_promise(tell) -> None:
+    with begin_life() as life:
+        life.deploy()
+        tell(life)
+
+
+# ---- what is still broken
+
+#: The shortest story of each promise that an operation still breaks.
+KNOWN = {}
+
+
+def known(promise: Promise, operation: str):
+    return lambda tell: KNOWN.setdefault((promise, operation), tell)
 
 
 @known(Promise.RESULT, "deploy")
@@ -137,13 +282,6 @@ def rename_a_service_with_a_shared_volume(life: Life) -> None:
     add_migration(life)
     life.rename("db", "store")
     life.deploy(prune=True)
-
-
-@known(Promise.RESULT, "rollback")
-def roll_back_a_port(life: Life) -> None:
-    life.change_port("web")
-    life.deploy()
-    life.roll_back()
 
 
 @known(Promise.RESULT, "migrate")
@@ -162,26 +300,12 @@ def lose_the_leader_while_removing_volumes(life: Life) -> None:
 
 
 @known(Promise.RESULT, "recover")
+@known(Promise.SERVICES, "recover")
 def recover_an_app_that_has_gained_a_volume(life: Life) -> None:
     life.back_up(to_folder=True)
     life.add_service("cache", "files")
     life.deploy()
     life.recover()
-
-
-@known(Promise.SERVICES, "bad deploy")
-def fail_to_deploy_without_a_service(life: Life) -> None:
-    del life.file["db"]
-    life.deploy_bad("web", prune=True)
-
-
-@known(Promise.SERVICES, "rollback")
-def roll_back_after_a_restart(life: Life) -> None:
-    life.change_image("web")
-    life.change_image("db")
-    life.deploy()
-    life.restart()
-    life.roll_back()
 
 
 @known(Promise.SERVICES, "deploy")
@@ -194,65 +318,25 @@ def rename_a_service_back(life: Life) -> None:
     life.deploy()
 
 
-@known(Promise.SERVICES, "stop")
-def lose_the_leader_while_stopping(life: Life) -> None:
-    life.mishap, life.world.leader_away_s = Mishap("leader", 1), 300
-    life.stop()
-
-
 @known(Promise.SERVICES, "start")
-def stop_and_start_during_a_bad_update(life: Life) -> None:
-    life.mishap = Mishap("overlap", 2)
-    life.deploy_bad("web")
+def leave_out_the_stopped_owner_of_a_shared_volume(life: Life) -> None:
+    add_migration(life)
     life.stop()
+    del life.file["db"]
+    life.deploy()
     life.start()
 
 
-@known(Promise.SERVICES, "restore")
-def restore_an_app_that_has_gained_a_service(life: Life) -> None:
+@known(Promise.RESULT, "restore --only")
+def restore_one_volume_of_a_renamed_service(life: Life) -> None:
     life.back_up()
-    life.add_service("cache", "")
+    life.stop_service("db")
+    life.rename("db", "store")
     life.deploy()
-    life.restore(life.backups[0])
+    life.restore_data(life.backups[0])
 
 
-@known(Promise.SERVICES, "recover")
-def recover_an_app_that_has_gained_a_service(life: Life) -> None:
-    life.back_up(to_folder=True)
-    life.add_service("cache", "")
-    life.deploy()
-    life.recover()
-
-
-@known(Promise.SETTINGS, "deploy")
-def turn_on_pulls_without_a_service(life: Life) -> None:
-    del life.file["db"]
-    life.deploy(pulls=True)
-
-
-@known(Promise.SETTINGS, "bad deploy")
-def fail_to_deploy_another_port(life: Life) -> None:
-    life.change_port("web")
-    life.deploy_bad("db")
-
-
-@known(Promise.SETTINGS, "rollback")
-def roll_back_a_port_after_another_update(life: Life) -> None:
-    life.world.run_well("restart", "shop/db")
-    life.change_port("web")
-    life.deploy()
-    life.roll_back()
-
-
-@known(Promise.SETTINGS, "restore")
-def restore_after_turning_off_pulls(life: Life) -> None:
-    life.deploy(pulls=True)
-    life.back_up()
-    life.deploy(pulls=False)
-    life.restore(life.backups[0])
-
-
-@pytest.mark.parametrize("row", KNOWN, ids=lambda row: KNOWN[row].__name__)
+@pytest.mark.parametrize("row", KNOWN, ids=lambda row: f"{KNOWN[row].__name__}-{row[0].name}")
 def test_a_known_fault_is_still_there(row) -> None:
     with begin_life(lambda broken: broken.promise is not row[0]) as life:
         life.deploy()

@@ -144,7 +144,7 @@ def test_a_new_leader_adopts_the_apps_of_an_earlier_store_and_nothing_restarts()
         world.sleep(1)
         with contextlib.closing(sqlite3.connect(world.folder / "cluster/cluster.db")) as db:
             db.executescript(
-                "DELETE FROM instance; DELETE FROM app_name; DELETE FROM app;"
+                "DELETE FROM definition; DELETE FROM instance; DELETE FROM app_name; DELETE FROM app;"
                 " UPDATE workload SET instance_id = ''; UPDATE cluster SET keeps_apps = 0"
             )
         life.check()

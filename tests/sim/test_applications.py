@@ -23,10 +23,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.dependents import with_dependents
 from swarmlet.coordinator.control.deployments.differences import differences
-from swarmlet.coordinator.control.deployments.stored_specs import Sealer
+from swarmlet.coordinator.control.deployments.job_runs import decide_jobs
+from swarmlet.coordinator.control.deployments.plans import Occasion, Plan
+from swarmlet.coordinator.control.deployments.store_command import make_command
 from swarmlet.coordinator.nodes import dispatcher
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.names import is_over
@@ -211,12 +212,13 @@ class Application:
         tags = self.tags | dict.fromkeys(changed, str(number))
         self._wanted = tags = tags | {name: f"{number}-{fault}" for name, fault in faults.items()}
         specs = [self._spec(name, tag) for name, tag in tags.items()]
-        diffs = with_dependents(cluster, "app", differences(cluster, "app", specs, prune=False))
+        jobs = decide_jobs(cluster, "app", differences(cluster, "app", specs, prune=False), Occasion())
+        diffs = with_dependents(cluster, "app", jobs.diffs)
         ids = {name: f"{name}-{number}" for name in tags}
         services = SimpleNamespace(cluster=cluster, clock=SimpleNamespace(wall_ms=lambda: self.clock.ms))
         context = SimpleNamespace(services=services, actor="sim", key="", intent=lambda *_, **__: "")
-        plan = deploy.Plan(DeployRequest(workloads=(), app="app"), diffs, ids, ())
-        self.brain.apply(deploy._command(context, plan, Sealer(None), set()))
+        plan = Plan(DeployRequest(workloads=(), app="app"), diffs, ids, (), inherited=jobs.inherited)
+        self.brain.apply(make_command(context, plan, set()))
         return tags
 
     async def update(self, changed) -> None:

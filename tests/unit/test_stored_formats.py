@@ -35,7 +35,7 @@ from swarmlet.coordinator.mesh.node_events import Happenings
 from swarmlet.coordinator.nodes.history_recorder import HistoryFiles, records
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.state.service_history import Measured, Saved, ServiceHistory
-from swarmlet.coordinator.store import node_updates, objects, queries, revisions
+from swarmlet.coordinator.store import node_updates, objects, queries, version_history
 from swarmlet.coordinator.store.dismissals import dismissals
 from swarmlet.coordinator.store.pasted_files import pasted
 from swarmlet.coordinator.store.receivers import notices, receivers
@@ -242,7 +242,12 @@ def test_a_database_of_format_16_has_the_copy_of_a_variable_and_a_secret_to_read
 def test_a_database_of_format_19_has_a_receiver_versions_and_a_pasted_file(tmp_path: Path) -> None:
     def read(db):
         (row,) = queries.workloads(db)
-        return receivers(db), notices(db), revisions.of_workload(db, row.workload_id), pasted(db, "/shop")
+        return (
+            receivers(db),
+            notices(db),
+            version_history.of_workload(db, row.workload_id),
+            pasted(db, "/shop"),
+        )
 
     (receiver,), told, (first, second), text = restored("store-19", tmp_path, read)
     keys = Keys.open(tmp_path / "cluster").data
@@ -279,15 +284,21 @@ def test_a_database_of_format_22_has_the_clients_of_a_port_and_the_mark_of_a_res
     assert again.manifest.names == ("cluster.example.com",)
 
 
-def test_a_database_of_format_23_has_an_app_with_its_source_names_and_workloads(tmp_path: Path) -> None:
+def test_a_database_of_format_23_has_an_app_with_its_source_revisions_and_done_job(tmp_path: Path) -> None:
     found = restored("store-23", tmp_path)
     (app,), (instance,) = found.apps, found.instances
-    assert (app.name, app.names) == ("shop", {"web": "web", "store": "db"})
+    assert (app.name, app.names) == ("shop", {"web": "web", "store": "db", "seed": "seed"})
     assert app.source.repository == "git.example.com/team/shop"
     assert instance.workloads == {
         row.spec.own_name: row.workload_id for row in found.workloads if not row.stopping
     }
     assert {row.instance for row in found.workloads} == {instance.instance_id}
+    assert [bool(one.failure) for one in app.revisions] == [False, False, True]
+    assert (instance.target.services, app.previous.revision) == ({"web": 1, "seed": 1, "store": 2}, 1)
+    assert instance.done == {"seed": instance.workloads["seed"]}
+    assert {one.key[1:]: one.has_succeeded for one in found.definitions} == {
+        ("web", 1): False, ("db", 1): False, ("seed", 1): True, ("store", 2): False, ("web", 3): False,
+    }  # fmt: skip
 
 
 @pytest.mark.parametrize("sample", [f"store-{number}" for number in (3, 4, 6, 7, 9, 10, *range(13, 23))])
@@ -304,6 +315,13 @@ def test_the_apps_of_each_earlier_format_are_adopted_and_no_workload_changes(sam
     assert {app.name for app in after.apps} == {row.spec.app for row in before.workloads} - {""}
     latest = {key for instance in after.instances for key in instance.workloads.values()}
     assert latest >= {row.workload_id for row in before.workloads if row.spec.app and not row.stopping}
+    defined = {one.key: one.record.spec for one in after.definitions}
+    for row in (row for row in before.workloads if row.spec.app and not row.stopping):
+        (instance,) = (one for one in after.instances if one.instance_id == row.instance)
+        assert (
+            defined[instance.app_id, row.spec.own_name, instance.versions[row.spec.own_name][row.version]]
+            == row.spec
+        )
 
 
 def test_a_coordinator_remembers_its_names_for_its_backups(tmp_path: Path) -> None:

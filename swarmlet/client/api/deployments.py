@@ -15,6 +15,7 @@ from swarmlet.model.uploads import ContentView, InterpreterList
 if TYPE_CHECKING:
     from swarmlet.model.pasted_file import EditedView, EditRequest, FileView, PastedFile, TranslationView
     from swarmlet.model.requests import DeployRequest
+    from swarmlet.model.versions import AppRollbackRequest, RevisionList
     from swarmlet.model.workload_requests import SubmitRequest
 
 
@@ -40,6 +41,22 @@ class DeploymentsRoutes(Routes):
     def start(self, app: str) -> DeploymentView:
         """Start a stopped application again."""
         return self._transport.change(DeploymentView, "POST", f"/v1/applications/{part(app)}/start")
+
+    def stop(self, app: str) -> DeploymentView:
+        """Stop all workloads of an application, and return at once."""
+        return self._transport.change(DeploymentView, "POST", f"/v1/applications/{part(app)}/stop")
+
+    def revisions(self, app: str) -> RevisionList:
+        """Return the revisions that an application can be rolled back to."""
+        from swarmlet.model.versions import RevisionList  # noqa: PLC0415 - no command needs it
+
+        return self._transport.get(RevisionList, f"/v1/applications/{part(app)}/revisions")
+
+    def roll_back(self, app: str, request: AppRollbackRequest) -> DeploymentView:
+        """Undo the last deployment of an application, or give it an earlier revision."""
+        return self._transport.change(
+            DeploymentView, "POST", f"/v1/applications/{part(app)}/rollback", request
+        )
 
     def remove(self, app: str) -> DeploymentView:
         """Stop an application and remove it; its volumes stay."""

@@ -131,7 +131,7 @@ from swarmlet.model.uploads import (
     SecretView,
 )
 from swarmlet.model.usage import HistoryView, UsageList, WorkloadHistoryView
-from swarmlet.model.versions import RollbackRequest, VersionList
+from swarmlet.model.versions import AppRollbackRequest, RevisionList, RollbackRequest, VersionList
 from swarmlet.model.views import (
     AuditList,
     ClusterView,
@@ -369,7 +369,7 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
           "Set the number of replicas", WorkloadView, ScaleRequest, part=True),
     Route("POST", "/v1/workloads/{ref}/restart", _OPERATOR, Operation(scaling.restart),
           "Replace every replica with a new one", WorkloadView, Nothing, part=True),
-    Route("POST", "/v1/workloads/{ref}/update", _OPERATOR, Operation(scaling.steer, "action"),
+    Route("POST", "/v1/workloads/{ref}/update", _OPERATOR, Operation(versions.steer, "action"),
           "Pause, resume or roll back an update", WorkloadView, SteerRequest, part=True),
     Route("GET", "/v1/workloads/{ref}/versions", _VIEWER, Operation(versions.listing),
           "List the recent versions of a workload", VersionList, part=True),
@@ -407,6 +407,14 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
           "Deploy only the backup schedule of an app", DeploymentView, DeployRequest),
     Route("POST", "/v1/applications/{name}/start", _OPERATOR, handlers.start_app,
           "Start a stopped app", DeploymentView, Nothing, part=True),
+    Route("POST", "/v1/applications/{name}/stop", _OPERATOR, Operation("deployments.app_lifecycle.stop"),
+          "Stop all workloads of an app", DeploymentView, Nothing, part=True),
+    Route("GET", "/v1/applications/{name}/revisions", _VIEWER,
+          Operation("deployments.revision_lists.listing"),
+          "List the last revisions of an app", RevisionList, part=True),
+    Route("POST", "/v1/applications/{name}/rollback", _OPERATOR,
+          Operation("deployments.rollbacks.roll_back_app"),
+          "Undo the last deployment of an app", DeploymentView, AppRollbackRequest, part=True),
     Route("DELETE", "/v1/applications/{name}", _OPERATOR, handlers.remove_app,
           "Remove an app, but keep its volumes", DeploymentView, Nothing, part=True),
     Route("POST", "/v1/deployments/translation", _OPERATOR, handlers.translate,

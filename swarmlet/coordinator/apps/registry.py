@@ -8,13 +8,15 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.apps.records import App, Instance
+from swarmlet.coordinator.apps.records import App, Definition, DefinitionKey, Instance
 from swarmlet.model.records import NO_INSTANCE, InstanceId, WorkloadRecord
 from swarmlet.model.workload import WorkloadSpec
+
+_Value = TypeVar("_Value")
 
 
 class Holder(NamedTuple):
@@ -25,15 +27,21 @@ class Holder(NamedTuple):
 
 
 class Registry:
-    """Apps and instances by their ids."""
+    """Apps, instances and definitions by their ids."""
 
-    def __init__(self, apps: Iterable[App] = (), instances: Iterable[Instance] = ()) -> None:
+    def __init__(
+        self,
+        apps: Iterable[App] = (),
+        instances: Iterable[Instance] = (),
+        definitions: Iterable[Definition] = (),
+    ) -> None:
         self.apps: dict[str, App] = {}
         self.instances: dict[InstanceId, Instance] = {}
+        self.definitions: dict[DefinitionKey, Definition] = {}
         self._by_name: dict[str, App] = {}
         self._holders: dict[str, Holder] = {}
         self._of_app: defaultdict[str, set[InstanceId]] = defaultdict(set)
-        self.put(apps, instances)
+        self.put(apps, instances, definitions)
 
     def find(self, name: str) -> App | None:
         """Return the app with a name."""
@@ -44,12 +52,22 @@ class Registry:
         app = self.find(name)
         return min(self._of_app.get(app.app_id, ()), default=NO_INSTANCE) if app else NO_INSTANCE
 
+    def list_instances(self, app_id: str) -> list[Instance]:
+        """Return the instances of an app."""
+        return [self.instances[key] for key in sorted(self._of_app.get(app_id, ()))]
+
     def find_holder(self, name_on_nodes: str) -> Holder | None:
         """Return the service that a name on nodes belongs to."""
         return self._holders.get(name_on_nodes)
 
-    def put(self, apps: Iterable[App] = (), instances: Iterable[Instance] = ()) -> None:
+    def put(
+        self,
+        apps: Iterable[App] = (),
+        instances: Iterable[Instance] = (),
+        definitions: Iterable[Definition] = (),
+    ) -> None:
         """Add or replace records."""
+        self.definitions |= {definition.key: definition for definition in definitions}
         for app in apps:
             self._unlist(app.app_id)
             self.apps[app.app_id] = self._by_name[app.name] = app
@@ -90,19 +108,29 @@ class Registry:
         elif holder and holder.service != spec.own_name:
             app = replace(app, names=_without(app.names, holder.service))
             workloads = _without(workloads, holder.service)
+        abandoned = tuple(job for job in instance.abandoned if job != spec.own_name)
+        versions = {service: known for service, known in instance.versions.items() if service in workloads}
+        workloads = workloads | {spec.own_name: workload_id}
         self.put(
             [replace(app, names=app.names | {spec.own_name: spec.name})],
-            [replace(instance, workloads=workloads | {spec.own_name: workload_id})],
+            [replace(instance, workloads=workloads, versions=versions, abandoned=abandoned)],
         )
 
     def forget(self, row: WorkloadRecord) -> None:
-        """Remove a service whose latest workload is deleted, and an instance without services."""
+        """Remove a deleted run, a service whose latest workload is deleted, and an instance without any."""
         instance, service = self.instances.get(row.instance), row.spec.own_name
-        if instance is None or instance.workloads.get(service) != row.workload_id:
+        if instance is None:
             return
-        app, instance = (
-            self.apps[instance.app_id],
-            replace(instance, workloads=_without(instance.workloads, service)),
+        if row.workload_id in {instance.done.get(service), instance.workloads.get(service)}:
+            self.put(instances=[instance := replace(instance, done=_without(instance.done, service))])
+        if instance.workloads.get(service) != row.workload_id:
+            return
+        app = self.apps[instance.app_id]
+        instance = replace(
+            instance,
+            workloads=_without(instance.workloads, service),
+            target=replace(instance.target, services=_without(instance.target.services, service)),
+            versions=_without(instance.versions, service),
         )
         self.put(instances=[instance])
         if not any(service in self.instances[key].workloads for key in self._of_app[app.app_id]):
@@ -111,5 +139,5 @@ class Registry:
             self.drop_instance(instance.instance_id)
 
 
-def _without(by_service: dict[str, str], service: str) -> dict[str, str]:
+def _without(by_service: dict[str, _Value], service: str) -> dict[str, _Value]:
     return {name: value for name, value in by_service.items() if name != service}

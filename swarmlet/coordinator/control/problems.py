@@ -14,7 +14,7 @@ from swarmlet.coordinator.control.paging import RequestedPage
 from swarmlet.coordinator.control.workloads.published_ports import status_of, why_unreachable
 from swarmlet.coordinator.control.workloads.status import Reasons
 from swarmlet.coordinator.host.own_address import KnownAddress
-from swarmlet.coordinator.store import dismissals, revisions
+from swarmlet.coordinator.store import dismissals, version_history
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import DismissProblem, ExpireDismissals
 from swarmlet.coordinator.views.problems import full_disks, of_workloads, symptoms
@@ -180,5 +180,5 @@ async def _dated(context: Context, row: WorkloadRecord, one: _Found) -> _Found:
     """Return a failed update with the time of its failure; the rollout has only that of its last step."""
     if not isinstance(one, symptoms.Symptom) or one.kind is not ProblemKind.UPDATE_FAILED:
         return one
-    failed_ms = await context.reader.read(revisions.failed_ms, row.workload_id, row.rollout.newest)
+    failed_ms = await context.reader.read(version_history.failed_ms, row.workload_id, row.rollout.newest)
     return one._replace(since_ms=failed_ms or one.since_ms)

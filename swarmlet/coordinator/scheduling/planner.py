@@ -234,7 +234,7 @@ class _Planner:
                 self._stop_or_lose(record)
             self._set_reason(workload, "")
             return
-        if hold := self._cluster.holds.get(workload.workload_id):
+        if (hold := self._cluster.holds.get(workload.workload_id, "")) or workload.rollout.inherited:
             self._set_reason(workload, hold)
             return
         if renumbered := sidecars.renumbered(self._cluster, workload):

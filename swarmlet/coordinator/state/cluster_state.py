@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.apps.adoption import adopt_apps
+from swarmlet.coordinator.apps.adoption import Past, adopt_names, adopt_target
 from swarmlet.coordinator.apps.registry import Registry
 from swarmlet.coordinator.feasibility.conditions import Conditions
 from swarmlet.coordinator.feasibility.facts import Usage, facts_of
@@ -25,6 +25,7 @@ from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.state.names import WorkloadNames
 from swarmlet.coordinator.state.people import People
 from swarmlet.coordinator.state.replicas import (
+    ENDED_ITSELF,
     Replicas,
     is_live,
     is_same_home,
@@ -34,6 +35,7 @@ from swarmlet.coordinator.state.replicas import (
 )
 from swarmlet.coordinator.state.roster import Roster
 from swarmlet.coordinator.state.volume_locations import Homes, volumes_of
+from swarmlet.coordinator.store.results import ChangedRecords, Result
 from swarmlet.model.agent_facts import UNKNOWN_AGENT, Agent, find_permissions
 from swarmlet.model.devices import Lent, plain
 from swarmlet.model.health import Health
@@ -42,6 +44,7 @@ from swarmlet.model.people import PrincipalRecord
 from swarmlet.model.records import (
     AssignmentRecord,
     ClusterRecord,
+    InstanceId,
     NodeRecord,
     VersionRecord,
     WorkloadRecord,
@@ -152,6 +155,8 @@ class ClusterState:
         self.homes = Homes()
         self.names = WorkloadNames()
         self._apps = Registry()
+        #: Instances whose workloads have changed since their records were worked out.
+        self._unadopted: set[InstanceId] = set()
         #: Workloads with a waiting replica.
         self.waiting = Waiting()
         self._dirty_workloads: set[str] = set()
@@ -173,7 +178,46 @@ class ClusterState:
 
         Until the store keeps them (``control/app_adoption.py``), they are worked out from the workloads.
         """
-        return self.whole._apps  # noqa: SLF001 - of this class
+        return self.whole._adopt_changed()  # noqa: SLF001 - of this class
+
+    def _adopt_changed(self) -> Registry:
+        while self._unadopted:
+            if (instance_id := self._unadopted.pop()) in self._apps.instances:
+                rows = map(self.workloads.__getitem__, self.names.of_instance(instance_id))
+                past = Past(self._find_version, self._has_succeeded, self._has_ended)
+                adopt_target(self._apps, instance_id, rows, past)
+        return self._apps
+
+    def _find_version(self, workload_id: str, number: int) -> VersionRecord | None:
+        return self._versions.get(workload_id, {}).get(number)
+
+    def _has_succeeded(self, row: WorkloadRecord) -> bool:
+        records = [*map(self.latest(row.workload_id).get, row.numbers)]
+        states = {one and one.version == row.version and one.state for one in records}
+        return row.rollout.inherited or states == {AssignmentState.SUCCEEDED}
+
+    def _has_ended(self, row: WorkloadRecord) -> bool:
+        return all(
+            one and one.state in ENDED_ITSELF for one in map(self.latest(row.workload_id).get, row.numbers)
+        )
+
+    def _mark_unadopted(self, workload: WorkloadRecord | None) -> None:
+        if workload and self._derives_apps and workload.instance:
+            self._unadopted.add(workload.instance)
+
+    @property
+    def keeps_apps(self) -> bool:
+        """Whether the store has the records of apps, so that commands may change them."""
+        return self.whole.cluster.keeps_apps
+
+    @property
+    def keys(self) -> DataKeys | None:
+        """The keys that seal environments."""
+        return self.whole._keys  # noqa: SLF001 - of this class
+
+    def may_show(self, spec: WorkloadSpec) -> bool:  # noqa: ARG002 - a section looks at it
+        """Return whether a specification belongs to this state, which may be a section."""
+        return True
 
     @property
     def _derives_apps(self) -> bool:
@@ -184,6 +228,15 @@ class ClusterState:
     def load_apps(self, registry: Registry) -> None:
         """Take the stored records of all apps, and follow the store from now on."""
         self.cluster, self._apps = replace(self.cluster, keeps_apps=True), registry
+        self._unadopted.clear()
+
+    def follow_apps(self, result: Result, records: ChangedRecords) -> None:
+        """Store the records of apps that a command has changed, and remove those that it has deleted."""
+        for key in result.definitions:
+            self._apps.definitions.pop(key, None)
+        self._apps.put(records.apps, records.instances, records.definitions)
+        for instance_id in set(result.instances).difference(one.instance_id for one in records.instances):
+            self._apps.drop_instance(instance_id)
 
     def load(
         self,
@@ -198,7 +251,7 @@ class ClusterState:
         for workload in workloads:
             self.put_workload(workload)
         if self._derives_apps:
-            self._apps = adopt_apps(self.workloads.values())
+            self._apps = adopt_names(self.workloads.values())
         for node in nodes:
             self.put_node(node)
         for assignment in sorted(assignments, key=lambda record: record.state_since_ms):
@@ -335,6 +388,7 @@ class ClusterState:
         before = self.workloads.get(workload.workload_id)
         self.workloads[workload.workload_id] = workload
         self.homes.put_workload(workload)
+        self._mark_unadopted(workload)
         if before is None:
             self._index_new(workload)
         if before is not None and before.version != workload.version:
@@ -395,6 +449,7 @@ class ClusterState:
         needs_plan = needs_plan or self._is_on_draining_node(record) or lacks_volume(record)
         needs_plan = needs_plan or self._may_hold_up_update(record)
         workload = self.workloads.get(record.workload_id)
+        self._mark_unadopted(workload if record.state is AssignmentState.SUCCEEDED else None)
         if was_live and lacks_command(record) and workload is not None and may_seek_command(workload):
             self.replicas(record.workload_id).seeking.add(record.assignment_id)
             needs_plan = True
@@ -461,6 +516,7 @@ class ClusterState:
             self.names.drop(workload)
         if workload is not None and self._derives_apps:
             self._apps.forget(workload)
+            self._mark_unadopted(workload)
         for version in (*self._versions.pop(workload_id, {}), 0 if workload is None else workload.version):
             self._unsealed_specs.pop((workload_id, version), None)
             self._node_specs.pop((workload_id, version), None)
@@ -556,10 +612,15 @@ class ClusterState:
         return self._versions.get(workload_id, {}).get(rollout.next)
 
     def content(self) -> frozenset[str]:
-        """Return the digests of all files that a kept version of a workload uses."""
+        """Return the digests of all files that a kept version of a workload or a revision uses."""
         current = (workload.spec for workload in self.workloads.values())
         kept = (version.spec for versions in self._versions.values() for version in versions.values())
-        return frozenset().union(*map(content_of, (*current, *kept)))
+        defined = (definition.record.spec for definition in self.apps.definitions.values())
+        return frozenset().union(*map(content_of, (*current, *kept, *defined)))
+
+    def unseal(self, record: VersionRecord | WorkloadRecord) -> WorkloadSpec:
+        """Return the specification in a record with its environment; its workload need not exist."""
+        return whole_spec(self.keys, record) if self.keys else record.spec
 
     def whole_spec(self, workload_id: str, version: int | None = None) -> WorkloadSpec:
         """Return a workload's specification with its environment, for its nodes and administrators."""

@@ -39,9 +39,10 @@ class Dependencies:
         self, cluster: ClusterState, instance_id: InstanceId, alone: WorkloadRecord | None = None
     ) -> None:
         self.cluster = cluster
+        self.instance = cluster.apps.instances.get(instance_id)
         rows = [alone] if alone else list_history(cluster, instance_id)
-        #: The newest workload of each name that was not stopped, also of those that run apart.
-        self.members = list({row.spec.name: row for row in rows if not row.stopping}.values())
+        #: The newest workload of each service that was not stopped, also of those that run apart.
+        self.members = list({row.spec.own_name: row for row in rows if not row.stopping}.values())
         self._by_name: defaultdict[str, list[WorkloadRecord]] = defaultdict(list)
         for row in rows:
             for name in _together(row).names:
@@ -50,10 +51,22 @@ class Dependencies:
     def of(self, row: WorkloadRecord) -> Iterator[Dependency]:
         """Yield what a workload waits for; a stopped run counts only if it is as new as that version."""
         since_ms = row.rollout.deployed_ms or row.created_ms
+        is_new = self._is_new(row)
         for name, condition in _together(row).after.items():
             runs = (run for run in self._by_name[name] if not run.stopping or run.created_ms >= since_ms)
-            newest = {run.spec.name: run for run in runs}
+            newest = {run.spec.own_name: run for run in runs if is_new or self._counts(run)}
             yield from (Dependency(name, condition, run) for run in newest.values())
+
+    def _is_new(self, row: WorkloadRecord) -> bool:
+        """Return whether a version needs the jobs of its own deployment, because it has not worked yet."""
+        # A waiting replica of a rolled-back or replaced version may get its order before it is told to stop.
+        is_given_up = row.version not in {self.cluster.workloads[row.workload_id].version, row.rollout.good}
+        return is_unproven(row) or (is_given_up and not has_run(self.cluster, row, row.version))
+
+    def _counts(self, run: WorkloadRecord) -> bool:
+        """Return whether a run is waited for: after a rollback only the one that had succeeded is."""
+        job, instance = run.spec.own_name, self.instance
+        return not instance or job not in instance.abandoned or instance.done.get(job) == run.workload_id
 
     def through_tasks(self, row: WorkloadRecord) -> list[Dependency]:
         """Return what a workload waits for, and what the tasks among those wait for."""
@@ -69,22 +82,6 @@ class Dependencies:
         """Return the other workloads that had the name of this one, the oldest first."""
         runs = (run for name in _together(row).names[:1] for run in self._by_name[name])
         return [run for run in runs if run.spec.name == row.spec.name and run.created_ms < row.created_ms]
-
-    def last_successes(self, rows: Iterable[WorkloadRecord]) -> list[WorkloadRecord]:
-        """Return the newest successful run of each task that some workloads wait for, also indirectly."""
-        found, left = dict[str, WorkloadRecord](), list(rows)
-        while left:
-            for name in _together(left.pop()).after.keys() - found.keys():
-                runs = self._by_name[name]
-                if not runs or runs[-1].rollout.dropped or not ends_by_itself(runs[-1].spec):
-                    continue
-                done = (
-                    run for run in runs[::-1] if self._is_done(Dependency(name, Condition.SUCCEEDED, run))
-                )
-                if (run := next(done, None)) and not run.stopping:
-                    found[name] = run
-                    left.append(run)
-        return sorted(found.values(), key=lambda run: run.spec.name)
 
     def restarted_with(self, names: Iterable[str]) -> Iterator[tuple[WorkloadRecord, str]]:
         """Yield the services that restart with the workloads of these unique names, each with its cause."""
@@ -132,6 +129,8 @@ class Dependencies:
     def _is_done(self, dependency: Dependency) -> bool:
         """Return whether a dependency has ended in a way that meets its condition."""
         _, condition, row = dependency
+        if row.rollout.inherited:
+            return True
         latest = self.cluster.latest(row.workload_id)
         states = ENDED_ITSELF if condition is Condition.STARTED else {AssignmentState.SUCCEEDED}
         return all(
@@ -141,9 +140,7 @@ class Dependencies:
 
     def _is_waived(self, row: WorkloadRecord, dependency: Dependency) -> bool:
         """Return whether a workload that ran before starts without a dependency, unlike its new version."""
-        # A waiting replica of a rolled-back or replaced version may get its order before it is told to stop.
-        is_abandoned = row.version not in {self.cluster.workloads[row.workload_id].version, row.rollout.good}
-        if is_unproven(row) or (is_abandoned and not has_run(self.cluster, row, row.version)):
+        if self._is_new(row):
             return False
         is_of_failed_version = row.rollout.phase is Phase.REVERTING and ends_by_itself(dependency.row.spec)
         never_comes = is_over(self.cluster, dependency.row) or self.failed_task(dependency) is not None

@@ -15,7 +15,7 @@ from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.retention import spent
 from swarmlet.coordinator.state.state_writer import StateWriter
-from swarmlet.coordinator.store import node_updates, queries, revisions
+from swarmlet.coordinator.store import node_updates, queries, version_history
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import CountTries, Prune
 from swarmlet.coordinator.store.sqlite import Store
@@ -86,7 +86,7 @@ class Housekeeping:
         """
         images = {digest for image in await self._store.read(queries.images) for digest in image.content}
         agents = await self._store.read(node_updates.content)
-        earlier = await self._store.read(revisions.content)
+        earlier = await self._store.read(version_history.content)
         deleted_count = await asyncio.to_thread(
             self._content.sweep, self._cluster.content() | images | agents | earlier
         )

@@ -8,12 +8,14 @@ name before.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import chain, count
 from typing import TYPE_CHECKING
 
+from swarmlet.coordinator.apps.records import Instance
 from swarmlet.coordinator.state.instances import find_latest
 from swarmlet.coordinator.state.workload_status import state_of
+from swarmlet.model.digest import sha256_hex
 from swarmlet.model.names import to_node_name, with_number
 from swarmlet.model.records import InstanceId, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -165,6 +167,21 @@ def unique_name(cluster: ClusterState, app: str, own_name: str) -> str:
     longer = to_node_name(f"{app}-{own_name}") or own_name
     choices = chain((own_name, longer), (with_number(longer, number) for number in count(2)))
     return next(name for name in choices if _is_free(cluster, name, app))
+
+
+def may_hold_name(cluster: ClusterState, spec: WorkloadSpec, ending: Collection[str]) -> bool:
+    """Return whether a stored service can have its name on nodes again, once some workloads have ended."""
+    rows = (cluster.workloads[key] for key in cluster.names.named(spec.name) if key not in ending)
+    others = [row for row in rows if row.spec.app != spec.app or not is_over(cluster, row)]
+    holder = cluster.apps.find_holder(spec.name)
+    has_data = cluster.homes.has_any(spec.name) and (holder.app != spec.app if holder else bool(others))
+    return not has_data and all(is_over(cluster, row) for row in others)
+
+
+def make_workload_id(instance: Instance, spec: WorkloadSpec, now_ms: int) -> str:
+    """Return the id for a workload that the coordinator adds to an instance by itself."""
+    before = instance.workloads.get(spec.own_name, "")
+    return sha256_hex(f"{instance.instance_id} {spec.own_name} {before} {now_ms}".encode())[:16]
 
 
 def _is_in_use(cluster: ClusterState, name: str) -> bool:

@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.domains import holders_of_paths
-from swarmlet.coordinator.state.instances import find_latest, list_members
+from swarmlet.coordinator.state.instances import find_latest, list_latest, list_members
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.workload_status import workload_status
@@ -43,7 +43,9 @@ class Spent(NamedTuple):
 
 def spent(cluster: ClusterState, now_ms: int) -> Spent:
     """Return the data to delete now, at most :data:`AT_ONCE` of each kind."""
-    owners = _owners_of_volumes(cluster) | _awaited(cluster) | holders_of_paths(cluster)
+    owners = (
+        _owners_of_volumes(cluster) | _awaited(cluster) | _of_done_jobs(cluster) | holders_of_paths(cluster)
+    )
     finished = sorted((entry for entry in _finished(cluster) if entry[1] not in owners), reverse=True)
     startable = _of_stopped_applications(cluster)
     expired = {
@@ -95,8 +97,17 @@ def _awaited(cluster: ClusterState) -> set[str]:
     rows = (row for row in cluster.workloads.values() if row.spec.together and row.spec.together.after)
     application = cache(partial(Dependencies, cluster))
     running = [(application(row.instance), row) for row in rows if not is_over(cluster, row)]
-    backed_up = {run.workload_id for app, row in running for run in app.last_successes([row])}
-    return backed_up | {item.row.workload_id for app, row in running for item in app.through_tasks(row)}
+    return {item.row.workload_id for app, row in running for item in app.through_tasks(row)}
+
+
+def _of_done_jobs(cluster: ClusterState) -> set[str]:
+    """Return the last successful and the latest run of each job, while its instance has services or data."""
+    kept: set[str] = set()
+    for instance_id, instance in cluster.apps.instances.items():
+        rows = list_latest(cluster, instance_id) if instance.done else ()
+        if any(not is_over(cluster, row) or cluster.homes.has_any(row.spec.name) for row in rows):
+            kept.update(instance.done.values(), (instance.workloads.get(job, "") for job in instance.done))
+    return kept
 
 
 def _finished(cluster: ClusterState) -> Iterator[tuple[int, str]]:

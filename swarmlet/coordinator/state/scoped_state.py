@@ -80,6 +80,10 @@ class Section(ClusterState):
         """The state of the whole cluster."""
         return self._whole
 
+    def may_show(self, spec: WorkloadSpec) -> bool:
+        """Return whether a specification requires the section's label."""
+        return has_workload(self._scope, spec)
+
     def why_held(self, record: AssignmentRecord) -> str:
         """Return why an assignment must not start yet, as the whole cluster does."""
         return self._whole.why_held(record)

@@ -20,7 +20,7 @@ from swarmlet.coordinator.apps.registry import Registry
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.repeat_counter import RepeatCounter
 from swarmlet.coordinator.store.commands import NEWER_FIELDS, AnyCommand, SetDashboardDomain, UpdateNode
-from swarmlet.coordinator.store.formats import BASE_FORMAT, find_format
+from swarmlet.coordinator.store.formats import APPS_FORMAT, BASE_FORMAT, find_format
 from swarmlet.coordinator.store.results import Change, Result
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import AdoptApps
@@ -112,11 +112,13 @@ class StateWriter:
 
     async def _refuse_newer(self, command: AnyCommand) -> None:
         """Refuse a command that needs a later format than another coordinator has."""
-        if (
-            self._group is not None
-            and self._group.is_mixed()
-            and (needed := find_format(command)) > BASE_FORMAT
-        ):
+        if self._group is not None and self._group.is_mixed():
+            await self.require_format(find_format(command))
+
+    async def require_format(self, needed: int) -> None:
+        """Raise as :meth:`apply` unless every coordinator reads the commands of a format."""
+        known = APPS_FORMAT if self._cluster.keeps_apps else BASE_FORMAT
+        if self._group is not None and needed > known:
             await self._group.require_format(needed)
 
     async def _apply(self, command: AnyCommand) -> Result:
@@ -176,12 +178,9 @@ class StateWriter:
         self.tries.drop({f"node:{node_uid}" for node_uid in result.gone_nodes})
 
     def _update_apps(self, change: Change) -> None:
-        result, records = change.result, change.records
         if isinstance(change.command, AdoptApps):
             self._cluster.load_apps(Registry())
-        self._cluster.apps.put(records.apps, records.instances)
-        for instance_id in set(result.instances).difference(one.instance_id for one in records.instances):
-            self._cluster.apps.drop_instance(instance_id)
+        self._cluster.follow_apps(change.result, change.records)
 
     @staticmethod
     def _notify(listeners: list[Listener], change: Change) -> None:

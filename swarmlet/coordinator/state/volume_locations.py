@@ -28,6 +28,7 @@ class Homes:
         self._named: defaultdict[str, set[str]] = defaultdict(set)
         self._copies: defaultdict[Key, dict[str, Kept]] = defaultdict(dict)
         self._lost: dict[str, set[Key]] = {}
+        self._keys: defaultdict[str, set[Key]] = defaultdict(set)
 
     def put_node(self, before: NodeRecord | None, node: NodeRecord) -> set[str]:
         """Update the volumes of a node, and return their workloads' names if any has changed.
@@ -42,6 +43,7 @@ class Homes:
             self._copies[volume.key].pop(node.node_uid, None)
         for volume in new_volumes:
             self._copies[volume.key][node.node_uid] = volume
+            self._keys[volume.workload].add(volume.key)
             if not volume.lost:
                 self._numbers[volume.workload].add(volume.replica)
                 by_node = self._reported[volume.workload, volume.replica]
@@ -60,6 +62,11 @@ class Homes:
     def copies(self, key: Key) -> Mapping[str, Kept]:
         """Return the copies of a volume by the uids of their nodes, lost ones too."""
         return self._copies.get(key, {})
+
+    def list_keys(self, workload: str) -> list[Key]:
+        """Return the volumes that nodes have under the name of a workload."""
+        keys = self._keys.get(workload, ())
+        return [key for key in keys if not all(copy.lost for copy in self._copies[key].values())]
 
     def lost(self) -> Mapping[str, AbstractSet[Key]]:
         """Return the volumes of which any copy is lost, by the names of their workloads."""

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from swarmlet.coordinator.state.replicas import ELSEWHERE, ENDED_ITSELF, Replicas, is_live, is_well
-from swarmlet.model.causes import NO_CAUSE, Cause, Why, cause_of, names_error
+from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind, Why, cause_of, names_error
 from swarmlet.model.membership import ONLINE, NodeState
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -17,9 +17,12 @@ from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
 from swarmlet.model.volumes import LOST
 from swarmlet.model.workload import OnPartition
 
+#: The reason of a job that is not run again.
+ALREADY_DONE = "it has already succeeded on this data"
 _WITHOUT_NODE = frozenset({AssignmentState.LOST, AssignmentState.STOPPED})
 _STARTING = frozenset({AssignmentState.ASSIGNED, AssignmentState.PREPARING})
 _STARTED = frozenset({*_STARTING, AssignmentState.RUNNING})
+_STOPPED = frozenset({WorkloadState.STOPPING, WorkloadState.STOPPED})
 _AWAY = frozenset({NodeState.SUSPECT, NodeState.DOWN})
 
 
@@ -71,14 +74,16 @@ def workload_status(
     changes = [record.state_since_ms for record in current]
     if down := is_down(workload, current, nodes):
         changes += [node.state_since_ms for one in current if (node := nodes.get(one.node_uid))]
-    why = Why(f"{_node_phrase(away)} offline") if away else _why(workload, state, current, nodes, failing)
+    why = Why(f"{_node_phrase(away)} offline") if away else _why_not_run(workload, state)
+    why = why or _why(workload, state, current, nodes, failing)
+    succeeded = sum(record.state is AssignmentState.SUCCEEDED for record in current)
     return WorkloadStatus(
         state,
         max(changes, default=workload.created_ms),
         why.reason,
         sum(is_well(record, workload.spec, nodes.get(record.node_uid)) for record in current),
         _exit_code(state, current),
-        sum(record.state is AssignmentState.SUCCEEDED for record in current),
+        workload.wanted if workload.rollout.inherited else succeeded,
         down,
         why.cause,
     )
@@ -144,7 +149,8 @@ def _node_phrase(nodes: tuple[str, ...]) -> str:
 def _state(workload: WorkloadRecord, current: list[AssignmentRecord]) -> WorkloadState:
     states = [record.state for record in current]
     # During an exchange there are more replicas than wanted.
-    missing = workload.wanted - len(current) + sum(map(states.count, _WITHOUT_NODE))
+    missing = 0 if workload.rollout.inherited else workload.wanted - len(current)
+    missing += sum(map(states.count, _WITHOUT_NODE))
     # What ended with an earlier version begins again with this one.
     missing += sum(record.state in ENDED_ITSELF and record.version != workload.version for record in current)
     all_ended = all(state in TERMINAL for state in states)
@@ -187,6 +193,14 @@ def _stays(
     """Return whether a replica runs on a node with a notice of interruption while it waits for another."""
     homes = (nodes.get(record.node_uid) for record in current if is_live(record))
     return bool(workload.pending_reason) and any(home is not None and home.notice for home in homes)
+
+
+def _why_not_run(workload: WorkloadRecord, state: WorkloadState) -> Why | None:
+    """Return why the cluster does not run a workload that nobody has stopped."""
+    rollout = workload.rollout
+    if state in _STOPPED and rollout.failed == rollout.newest == 1 and rollout.reason:
+        return Why(f"its deployment was rolled back, because {rollout.reason}", Cause(CauseKind.ROLLED_BACK))
+    return Why(ALREADY_DONE) if rollout.inherited and not workload.stopping else None
 
 
 def _why(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from swarmlet.coordinator.apps.records import DefinitionKey
 from swarmlet.coordinator.store.results import Admission, Result
 from swarmlet.model.records import InstanceId
 
@@ -17,6 +18,7 @@ class Effects:
         self._workloads: dict[str, None] = {}
         self._apps: dict[str, None] = {}
         self._instances: dict[InstanceId, None] = {}
+        self._definitions: dict[DefinitionKey, None] = {}
         self._assignments: dict[str, None] = {}
         self._desired: dict[str, None] = {}
         self._denied: dict[str, None] = {}
@@ -74,6 +76,11 @@ class Effects:
         self._changed = True
         self._instances[instance_id] = None
 
+    def definition(self, key: DefinitionKey) -> None:
+        """Record a changed or deleted definition."""
+        self._changed = True
+        self._definitions[key] = None
+
     def assignment(self, assignment_id: str, node_uid: str, *, desired: bool) -> None:
         """Record a changed assignment; ``desired`` if its node must get the change."""
         self._changed = True
@@ -128,4 +135,5 @@ class Effects:
             gone_nodes=tuple(self._gone_nodes),
             apps=tuple(self._apps),
             instances=tuple(self._instances),
+            definitions=tuple(self._definitions),
         )

@@ -15,6 +15,8 @@ import msgspec
 
 #: The format that every coordinator reads, which is that of ``compatibility.OLDEST_RELEASE``.
 BASE_FORMAT: Final = 21
+#: The format with the records of apps. Once a store keeps them, no coordinator has an earlier one.
+APPS_FORMAT: Final = 23
 #: The format that added each later struct (``Name``), field (``Name.field``) and value (``Name=value``).
 #: ``tests/unit/coordinator/store/test_formats.py`` fails until this is complete.
 ADDED: Final[Mapping[str, int]] = {
@@ -78,6 +80,21 @@ ADDED: Final[Mapping[str, int]] = {
     "AppSource": 23,
     "Result.apps": 23,
     "Result.instances": 23,
+    "Result.definitions": 23,
+    "Deploy.aim": 23,
+    "Aim": 23,
+    "Target": 23,
+    "Trial": 23,
+    "Purpose=deploy": 23,
+    "Purpose=restore": 23,
+    "Purpose=roll-back": 23,
+    "Purpose=give-up": 23,
+    "Asked.inherited": 23,
+    "Asked.final": 23,
+    "Asked.stopped": 23,
+    "Asked.returns": 23,
+    "History.version": 23,
+    "Rollout.inherited": 23,
 }
 
 # msgspec resolves the annotations of a struct anew for each call.

@@ -101,6 +101,7 @@ def snapshot(db: sqlite3.Connection) -> Snapshot:
         ),
         apps=apps.read_apps(db),
         instances=apps.read_instances(db),
+        definitions=apps.read_definitions(db),
     )
 
 
@@ -122,6 +123,7 @@ def changed_records(db: sqlite3.Connection, result: Result) -> ChangedRecords:
         versions=tuple(item for key in reachable if (item := version(db, *key)) is not None),
         apps=apps.read_apps(db, result.apps),
         instances=apps.read_instances(db, result.instances),
+        definitions=apps.read_definitions(db, result.definitions),
     )
 
 
@@ -306,7 +308,20 @@ def is_over(db: sqlite3.Connection, workload_id: str) -> bool:
         """,
         (workload_id,),
     )
-    return {number for (number,) in ended}.issuperset(record.numbers)
+    return record.rollout.inherited or {number for (number,) in ended}.issuperset(record.numbers)
+
+
+def has_succeeded(db: sqlite3.Connection, record: WorkloadRecord) -> bool:
+    """Return whether a workload has replicas, and all of them have succeeded in its version."""
+    succeeded = db.execute(
+        """
+        SELECT replica FROM assignment JOIN replica USING (workload_id, replica, epoch)
+        WHERE workload_id = ? AND version = ? AND state = 'succeeded'
+        """,
+        (record.workload_id, record.version),
+    )
+    is_through = bool(record.numbers) and {number for (number,) in succeeded}.issuperset(record.numbers)
+    return record.rollout.inherited or is_through
 
 
 def versions(db: sqlite3.Connection) -> tuple[VersionRecord, ...]:
@@ -368,6 +383,12 @@ def users(db: sqlite3.Connection, things: str) -> defaultdict[tuple[Any, ...], l
         if not is_over(db, workload_id):
             names_by_thing[tuple(thing)].append(name)
     return names_by_thing
+
+
+def defined_images(db: sqlite3.Connection) -> set[str]:
+    """Return the digests of the pushed images in the revisions of all apps."""
+    specs = "SELECT workload_id, service AS name, spec FROM definition"
+    return {digest for _, _, digest in db.execute(f"WITH specs AS ({specs}) {IMAGES}")}
 
 
 def image(db: sqlite3.Connection, name: str) -> ImageRecord | None:

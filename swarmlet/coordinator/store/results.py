@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 
 import msgspec
 
-from swarmlet.coordinator.apps.records import App, Instance
+from swarmlet.coordinator.apps.records import App, Definition, DefinitionKey, Instance
 from swarmlet.coordinator.store.audit import Head
 from swarmlet.coordinator.store.commands import AnyCommand, RepeatCount
 from swarmlet.errors import Code, UsageError
@@ -56,6 +56,7 @@ class Result(msgspec.Struct, frozen=True, omit_defaults=True):
         people: Whether the rights or credentials of people and robots changed.
         apps: Ids of changed apps.
         instances: Ids of changed and deleted instances; an app is deleted with its last one.
+        definitions: Keys of changed and deleted definitions.
     """
 
     seq: int = 0
@@ -76,6 +77,7 @@ class Result(msgspec.Struct, frozen=True, omit_defaults=True):
     gone_nodes: tuple[str, ...] = ()
     apps: tuple[str, ...] = ()
     instances: tuple[InstanceId, ...] = ()
+    definitions: tuple[DefinitionKey, ...] = ()
 
     @property
     def changed(self) -> bool:
@@ -106,6 +108,7 @@ class Snapshot(msgspec.Struct, frozen=True):
     past_keepers: tuple[NodeRecord, ...] = ()  # removed nodes whose records have volumes, or a long lease
     apps: tuple[App, ...] = ()
     instances: tuple[Instance, ...] = ()
+    definitions: tuple[Definition, ...] = ()
 
 
 class ChangedRecords(msgspec.Struct, frozen=True):
@@ -121,6 +124,7 @@ class ChangedRecords(msgspec.Struct, frozen=True):
     versions: tuple[VersionRecord, ...] = ()
     apps: tuple[App, ...] = ()
     instances: tuple[Instance, ...] = ()
+    definitions: tuple[Definition, ...] = ()
 
 
 class Change(msgspec.Struct, frozen=True):

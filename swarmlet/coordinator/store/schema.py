@@ -47,6 +47,7 @@ STATE_TABLES: Final = (
     "app",
     "app_name",
     "instance",
+    "definition",
 )
 
 #: Selects the records of the audit log that people and robots have caused; an index has this very text.
@@ -472,7 +473,7 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
     # Whether a restore has suspended a user. Commands and specifications have the fields that formats.py
     # lists for this format.
     ("ALTER TABLE principal ADD COLUMN suspended INTEGER NOT NULL DEFAULT 0",),
-    # Apps and their instances (coordinator/apps/). An earlier store gets them with the command adopt-apps.
+    # The records of coordinator/apps/. An earlier store gets them with the command adopt-apps.
     (
         "ALTER TABLE cluster ADD COLUMN keeps_apps INTEGER NOT NULL DEFAULT 0 CHECK (keeps_apps IN (0, 1))",
         "ALTER TABLE workload ADD COLUMN instance_id TEXT NOT NULL DEFAULT ''",
@@ -480,7 +481,8 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
         CREATE TABLE app (
             app_id TEXT PRIMARY KEY,
             name TEXT NOT NULL UNIQUE,
-            source TEXT
+            source TEXT,
+            history TEXT NOT NULL
         ) STRICT, WITHOUT ROWID
         """,
         """
@@ -495,10 +497,24 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
         CREATE TABLE instance (
             instance_id TEXT PRIMARY KEY,
             app_id TEXT NOT NULL REFERENCES app (app_id),
-            workloads TEXT NOT NULL
-        ) STRICT, WITHOUT ROWID
+            record TEXT NOT NULL
+        ) STRICT
         """,
         "CREATE INDEX instance_by_app ON instance (app_id)",
+        # The environment is sealed for workload_id, which need not exist any more.
+        """
+        CREATE TABLE definition (
+            app_id TEXT NOT NULL REFERENCES app (app_id),
+            service TEXT NOT NULL,
+            revision INTEGER NOT NULL,
+            has_succeeded INTEGER NOT NULL CHECK (has_succeeded IN (0, 1)),
+            workload_id TEXT NOT NULL,
+            version INTEGER NOT NULL,
+            spec TEXT NOT NULL,
+            env BLOB,
+            PRIMARY KEY (app_id, service, revision)
+        ) STRICT
+        """,
     ),
 )
 

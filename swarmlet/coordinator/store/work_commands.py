@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.records import Aim
 from swarmlet.coordinator.store.command import Command
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import VersionRecord, WorkloadRecord
@@ -45,19 +46,23 @@ class History(msgspec.Struct, frozen=True):
         workload_id: The stopped workload.
         envs: The environment of each version, sealed for the new workload.
         previous: The version that a rollback returns to, with today's secrets.
+        version: The version that it starts with, if the stopped one had not finished its update.
     """
 
     workload_id: str
     envs: tuple[tuple[int, ClosedEnv | None], ...]
     previous: VersionRecord | None = None
+    version: int | msgspec.UnsetType = msgspec.UNSET
 
 
 class Asked(msgspec.Struct, frozen=True, omit_defaults=True):
     """One workload of a deployment: a new one, or the next version of an existing one.
 
     A version with ``opens_ms`` waits until then for the ``reason``. A version with ``at_once`` ignores its
-    window, and does not affect another version that waits. A ``joint`` version goes back with the rest of its
-    deployment; ``image_check`` and ``port_check`` are those of ``Rollout``.
+    window; at a restart another version goes on waiting. A ``joint`` version goes back with the rest of its
+    deployment; ``image_check``, ``port_check`` and ``inherited`` are those of ``Rollout``. A ``final``
+    version never goes back by itself. One that ``returns`` was stored before: it gets the present value of a
+    secret whose own is gone, and is not refused for what else it lacks. A ``stopped`` one waits for a start.
     """
 
     workload_id: str
@@ -70,6 +75,10 @@ class Asked(msgspec.Struct, frozen=True, omit_defaults=True):
     image_check: bool = False
     port_check: bool = False
     history: History | None = None
+    inherited: bool = False
+    final: bool = False
+    returns: bool = False
+    stopped: bool = False
 
 
 class Steer(msgspec.Struct, frozen=True):
@@ -83,7 +92,7 @@ class Steer(msgspec.Struct, frozen=True):
 class Adjust(msgspec.Struct, frozen=True):
     """A changed specification of a version, in parts that its nodes do not get.
 
-    With ``lasting`` the other versions get its new domains and backup schedule, so a rollback keeps them.
+    With ``lasting`` the other versions get its new domains and schedules, so a rollback keeps them.
     """
 
     workload_id: str
@@ -102,7 +111,7 @@ class Deploy(Command, frozen=True, kw_only=True, tag="deploy"):
 
     ``steer`` changes the number of replicas, ``adjust`` parts that nodes do not get. Neither needs a new
     version. With ``dropped`` the stopped workloads leave the application. ``source`` is the project that
-    the application comes from now.
+    the application comes from now. Without an ``aim`` its services keep their definitions, as at a restart.
     """
 
     app: str
@@ -113,6 +122,7 @@ class Deploy(Command, frozen=True, kw_only=True, tag="deploy"):
     adjust: tuple[Adjust, ...] = ()
     dropped: Dropped | msgspec.UnsetType = msgspec.UNSET
     source: AppSource | msgspec.UnsetType = msgspec.UNSET
+    aim: Aim | msgspec.UnsetType = msgspec.UNSET
 
 
 class AdoptApps(Command, frozen=True, kw_only=True, tag="adopt-apps"):

@@ -15,9 +15,17 @@ from swarmlet.coordinator.transfers.application_lookup import Application
 from swarmlet.coordinator.transfers.images import images_of, pushed_digests
 from swarmlet.coordinator.transfers.local_end import LocalEnd
 from swarmlet.coordinator.transfers.steps import Steps
-from swarmlet.coordinator.transfers.working_versions import whole_spec_of
+from swarmlet.coordinator.transfers.working_versions import list_done, whole_spec_of
 from swarmlet.errors import Code, error
-from swarmlet.model.backup_layout import APPLICATION, CONTENT, COORDINATOR, DEPLOYMENT, IDENTITIES, IMAGES
+from swarmlet.model.backup_layout import (
+    APPLICATION,
+    CONTENT,
+    COORDINATOR,
+    DEPLOYMENT,
+    DONE,
+    IDENTITIES,
+    IMAGES,
+)
 from swarmlet.model.redeploy_request import deployment_of
 from swarmlet.model.workload import content_of
 from swarmlet.transfer.channel import Channel
@@ -74,8 +82,7 @@ async def description_of(steps: Steps, application: Application) -> AsyncIterato
     ran = await images_of(steps, application.workloads)
     idle = tuple(row.spec.own_name for row in application.workloads if row.is_scaled_to_zero)
     deployment = msgspec.structs.replace(deployment_of(specs, ran.findings), idle=idle or msgspec.UNSET)
-    texts = {
-        name: msgspec.json.format(msgspec.json.encode(value)) + b"\n"
-        for name, value in ((DEPLOYMENT, deployment), (IMAGES, pushed), (IDENTITIES, ran.identities))
-    }
+    done = list_done(steps.cluster, application)
+    values = {DEPLOYMENT: deployment, IMAGES: pushed, IDENTITIES: ran.identities, DONE: done}
+    texts = {name: msgspec.json.format(msgspec.json.encode(value)) + b"\n" for name, value in values.items()}
     yield LocalEnd(Description(texts, digests, steps.content, steps.clock.wall_ms() // 1000).send)

@@ -17,6 +17,7 @@ from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_in_place, is_li
 from swarmlet.coordinator.transfers.application_lookup import volumes_on
 from swarmlet.coordinator.transfers.backups import why_incomplete
 from swarmlet.coordinator.transfers.images import bring_images, pin_images
+from swarmlet.coordinator.transfers.job_reruns import find_reruns_of_move
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.move_plans import Unit, unit_of
 from swarmlet.coordinator.transfers.steps import Replica, Steps
@@ -157,12 +158,14 @@ class Move:
                     raise error(
                         Code.TRANSFER_FAILED, detail=f"{unit.name} may still be running on {source.name}"
                     )
-                await steps.repeat_awaited(row.workload_id for row, _ in unit.members)
             except SwarmletError:
                 if not is_back:
                     await self._remove_volumes(target)
                 raise
             await steps.send_to(dict.fromkeys(self._followers(), target.node_uid))
+            together = next((row for row, _ in unit.members if row.spec.together), None)
+            if together and (instance := self._cluster.apps.instances.get(together.instance)):
+                await steps.run_jobs(instance, find_reruns_of_move(self._cluster, instance), is_restore=False)
             oldest = min(self._volumes_on(source), key=lambda one: one.backed_up_ms, default=Kept("", 0, ""))
             mark = MarkTarget(
                 unit.owners, oldest.backed_up_ms, steps.clock.wall_ms(), oldest.verified or None

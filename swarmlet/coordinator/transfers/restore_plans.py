@@ -13,6 +13,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import awaited_among
+from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.outdated_agents import why_outdated
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.coordinator.transfers.application_lookup import home_for, owner_of, volumes_on
@@ -28,8 +29,8 @@ from swarmlet.model.pins import pin_of, without_pins
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import owners
-from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
-from swarmlet.model.workload import WorkloadSpec, ends_by_itself
+from swarmlet.model.warning_classes import Harmless, WarningText
+from swarmlet.model.workload import WorkloadSpec
 
 
 def current_workload(cluster: ClusterState, spec: WorkloadSpec) -> WorkloadRecord | None:
@@ -54,8 +55,34 @@ def owners_of(cluster: ClusterState, specs: Sequence[WorkloadSpec], trees: Itera
             )
         rank, row = int(place[:6]) if place.isdecimal() else 0, current_workload(cluster, by_name[name])
         is_numbered = row is not None and place.isdecimal() and rank < len(row.numbers)
-        found[tree] = owner_of(by_name[name], row.numbers[rank] if row and is_numbered else rank, place)
+        owner = owner_of(by_name[name], row.numbers[rank] if row and is_numbered else rank, place)
+        # Another service may own a shared volume by now.
+        mount = next((one for one in by_name[name].volumes if one.name == tree.rpartition("/")[2]), None)
+        found[tree] = replace(owner, workload=mount.of or owner.workload) if mount else owner
+    if len({*found.values()}) > len({owner.tree for owner in found.values()}):
+        detail = "the volumes of one service in the backup belong to several services now"
+        raise invalid_request(
+            detail, "restore them one by one with  --only,  or restore a copy with  --as NAME"
+        )
     return found
+
+
+def refuse_renamed(cluster: ClusterState, app: str, trees: Iterable[str]) -> None:
+    """Refuse to restore single volumes of a service that has left its app, if another one mounts them now.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    members = {row.spec.own_name: row.spec for row in list_members(cluster, cluster.apps.find_instance(app))}
+    for service, volume in ((tree.split("/")[1], tree.rpartition("/")[2]) for tree in trees):
+        users = [name for name, spec in members.items() if any(one.name == volume for one in spec.volumes)]
+        if users and service not in members:
+            detail = (
+                f"the backup has {volume} under {service}, but now {few(users, 3)} has a volume of that name"
+            )
+            raise invalid_request(
+                detail, f"omit  --only  to restore {service} too, and deploy your file again"
+            )
 
 
 def refuse_present(
@@ -202,13 +229,10 @@ def idle_warnings(names: Collection[str]) -> Iterator[WarningText]:
         )
 
 
-def repeat_warnings(specs: Sequence[WorkloadSpec]) -> Iterator[WarningText]:
-    """Yield a warning if services wait for tasks, such as a migration, which a restore runs again."""
-    if names := sorted(spec.own_name for spec in awaited_among(specs) if ends_by_itself(spec)):
-        yield Tolerated.INEXACT_RESTORE.note(
-            f"{few(names, 5)} will run again on the restored data; a task that is not safe to repeat may"
-            " fail or add data twice"
-        )
+def describe_reruns(jobs: Iterable[WorkloadSpec]) -> Iterator[str]:
+    """Yield a sentence if a restore runs jobs, such as a migration."""
+    if names := sorted(job.own_name for job in jobs):
+        yield f"{few(names, 5)} will run, because the restored data lacks the result"
 
 
 def group_of(specs: Sequence[WorkloadSpec], key: tuple[str, int]) -> dict[tuple[str, int], WorkloadSpec]:

@@ -12,20 +12,20 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.clock import Clock
+from swarmlet.coordinator.apps.records import Instance
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.nodes.volume_records import volumes_command
-from swarmlet.coordinator.scheduling.updates.update_window import begin
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.dependencies import awaited_among
 from swarmlet.coordinator.state.old_copies import without_late_uses
 from swarmlet.coordinator.state.outdated_agents import why_outdated
-from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live
+from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.sqlite import Store
-from swarmlet.coordinator.store.work_commands import Asked, Deploy, PlanAssignments, Steer
+from swarmlet.coordinator.store.work_commands import PlanAssignments, Steer
 from swarmlet.coordinator.transfers import node_copy
+from swarmlet.coordinator.transfers.job_reruns import Reruns, make_command
 from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.node_stream import read_answer
@@ -218,29 +218,9 @@ class Steps:
             PlanAssignments(at_ms=self.clock.wall_ms(), actor=ACTOR, steer=tuple(steers))
         )
 
-    async def repeat_awaited(self, workload_ids: Iterable[str]) -> None:
-        """Run finished workloads again if others depend on them: a node knows only its own."""
-        rows = [self.cluster.workloads[workload_id] for workload_id in dict.fromkeys(workload_ids)]
-        awaited = awaited_among([row.spec for row in rows])
-        again = tuple(
-            Asked(row.workload_id, row.spec, row.env, at_once=True)
-            for row in rows
-            if row.spec in awaited and not row.stopping
-            if any(record.state in ENDED_ITSELF for record in self.cluster.latest(row.workload_id).values())
-        )
-        if again:
-            now_ms = self.clock.wall_ms()
-            await self.state_writer.apply(
-                Deploy(at_ms=now_ms, actor=ACTOR, app=again[0].spec.app, update=again)
-            )
-
-    async def begin_waiting(self, workload_ids: Iterable[str]) -> None:
-        """Let the versions of some workloads begin now that wait for their windows."""
-        now_ms, steers = self.clock.wall_ms(), []
-        for workload_id in workload_ids:
-            row, following = self.cluster.workloads[workload_id], self.cluster.next_version(workload_id)
-            if following is not None and not row.stopping:
-                step = begin(row, following, now_ms, at_once=True)
-                steers.append(Steer(workload_id, step.version, step.rollout or row.rollout))
-        if steers:
-            await self.state_writer.apply(PlanAssignments(at_ms=now_ms, actor=ACTOR, steer=tuple(steers)))
+    async def run_jobs(self, instance: Instance, reruns: Reruns, *, is_restore: bool) -> tuple[str, ...]:
+        """Start the jobs that a move or a restore needs; return the ids of their new workloads."""
+        command = make_command(self.cluster, instance, reruns, self.clock.wall_ms(), is_restore=is_restore)
+        if command.submit or command.aim:
+            await self.state_writer.apply(command)
+        return tuple(one.workload_id for one in command.submit)

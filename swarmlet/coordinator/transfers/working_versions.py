@@ -1,52 +1,121 @@
 """Chooses the versions that a backup contains, so that the restored app starts. Pure.
 
-A restored app has no earlier version to roll back to. So until a deployment has succeeded, a backup contains
-what a rollback would bring back, and like a rollback it does not give converted data to an older image.
+A restored app has no earlier version to roll back to, so a backup has the safe target of its instance. Each
+job is in it as it last succeeded on the data.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.scheduling.updates.application_revert import exact_image, writes_data
+from swarmlet.coordinator.apps.definitions import exact_image, fingerprint_job, is_job
+from swarmlet.coordinator.apps.records import Instance
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.dependencies import Dependencies
+from swarmlet.coordinator.state.instances import find_latest
+from swarmlet.coordinator.state.job_results import find_done
+from swarmlet.coordinator.state.rendering import find_definition, find_version, render, render_service
+from swarmlet.coordinator.state.safe_target import (
+    SafeTarget,
+    Staying,
+    find_safe_target,
+    has_opened_data,
+    is_failing,
+    is_unfinished,
+    writes_data,
+)
+from swarmlet.coordinator.state.stored_specs import Sealer
 from swarmlet.coordinator.transfers.application_lookup import Application
 from swarmlet.model.records import WorkloadRecord
-from swarmlet.model.rollout import Obstacle, Phase
-from swarmlet.model.states import AssignmentState
+from swarmlet.model.rollout import Obstacle
 from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
 from swarmlet.model.workload import WorkloadSpec, with_current_domains, with_schedule_of
 
 
 def for_backup(cluster: ClusterState, application: Application) -> Application:
-    """Return an application with the versions of its services, and the runs of its tasks, that worked."""
+    """Return an application with the versions of its services, and the runs of its jobs, that worked."""
     rows = [cluster.workloads.get(row.workload_id, row) for row in application.workloads]
-    changes = [(row, _rolled_back(cluster, row)) for row in _in_open_deployment(rows)]
-    staying = {exact_image(new.spec) for new, old in changes if _may_have_converted(cluster, new, old)}
-    chosen = {row.spec.name: row for row in rows}
-    for new, old in changes:
-        chosen[old.spec.name] = _with_new_image(new, old) if exact_image(new.spec) in staying else old
-    if instance := rows[0].instance:
-        runs = Dependencies(cluster, instance).last_successes(chosen.values())
-        chosen |= {run.spec.name: run for run in runs}
-    return application._replace(workloads=tuple(chosen.values()))
+    instance = cluster.apps.instances.get(rows[0].instance)
+    if instance is None or not instance.target.services:
+        return application._replace(workloads=tuple(_choose_alone(cluster, row) for row in rows))
+    return application._replace(workloads=tuple(_choose_of_instance(cluster, instance, rows)) or tuple(rows))
+
+
+def _choose_alone(cluster: ClusterState, row: WorkloadRecord) -> WorkloadRecord:
+    if not is_unfinished(row) or (good := row.rollout.good) is None:
+        return row
+    earlier = cluster.whole_spec(row.workload_id, good)
+    if has_opened_data(cluster, row, earlier) and not is_failing(cluster, row):
+        return row
+    return _with_spec(cluster, row, earlier, good)
+
+
+def _choose_of_instance(
+    cluster: ClusterState, instance: Instance, rows: list[WorkloadRecord]
+) -> Iterator[WorkloadRecord]:
+    """Yield the chosen workloads: those of ``rows``, and those that an unfinished deployment has pruned."""
+    safe, by_name = find_safe_target(cluster, instance), {row.spec.name: row for row in rows}
+    included = {row.spec.own_name for row in rows} | (safe.good.keys() - instance.target.services.keys())
+    for service, spec in render(cluster, instance, safe.target).items():
+        revision = safe.target.services[service]
+        definition, run = (
+            find_definition(cluster, instance, service, revision),
+            find_done(cluster, instance, service),
+        )
+        row = find_latest(cluster, instance.instance_id, service) or by_name.get(spec.name)
+        if run and definition and is_job(definition):
+            yield run
+        elif (
+            row
+            and service in included
+            and row.rollout.next
+            and revision == instance.target.services.get(service)
+        ):
+            yield row  # the version that waits for its window has not run on the data
+        elif row and service in included:
+            version = find_version(cluster, instance, row, revision)
+            yield _with_spec(
+                cluster, row, _with_kept_pin(cluster, instance, safe, spec), version or row.version
+            )
+
+
+def _with_kept_pin(
+    cluster: ClusterState, instance: Instance, safe: SafeTarget, new: WorkloadSpec
+) -> WorkloadSpec:
+    """Return a kept version; or the one before with its image, if only one of them pins the same tag."""
+    if safe.staying.get(new.own_name) is not Staying.DATA:
+        return new
+    old = render_service(cluster, instance, new.own_name, safe.good[new.own_name])
+    is_repinned = old and old.image == new.image and new.image in {exact_image(new), exact_image(old)}
+    return replace(old, pulled=new.pulled) if old and is_repinned and new.pushed == old.pushed else new
+
+
+def _with_spec(
+    cluster: ClusterState, row: WorkloadRecord, spec: WorkloadSpec, version: int
+) -> WorkloadRecord:
+    """Return a workload as if it had another specification, with today's domains and backup schedule."""
+    if not row.rollout.dropped:
+        spec = with_schedule_of(with_current_domains(spec, row.spec), row.spec)
+    sealed = Sealer(cluster.keys).asked(row.workload_id, replace(spec, replicas=row.spec.replicas))
+    return replace(row, version=version, spec=sealed.spec, env=sealed.env)
 
 
 def whole_spec_of(cluster: ClusterState, row: WorkloadRecord) -> WorkloadSpec:
-    """Return the specification of a chosen version, with the workload's current domains and schedule."""
-    spec, current = cluster.whole_spec(row.workload_id, row.version), cluster.workloads[row.workload_id]
-    if row.version != current.version:
-        spec = with_schedule_of(with_current_domains(spec, current.spec), current.spec)
-        spec = replace(spec, pulled=row.spec.pulled)
-    return replace(spec, replicas=max(1, current.wanted))
+    """Return the specification of a chosen workload, with its variables."""
+    return replace(cluster.unseal(row), replicas=max(1, row.wanted))
+
+
+def list_done(cluster: ClusterState, application: Application) -> dict[str, str]:
+    """Return the fingerprint of each chosen job that has succeeded on the data."""
+    instance = cluster.apps.instances.get(application.workloads[0].instance)
+    runs = (row for row in application.workloads if instance and row.workload_id in instance.done.values())
+    return {run.spec.own_name: fingerprint_job(cluster.unseal(run)) for run in runs}
 
 
 def is_updating(application: Application) -> bool:
     """Return whether an update is in progress, and waits for nothing but its images."""
-    rollouts = (row.rollout for row in application.workloads if _is_unfinished(row))
+    rollouts = (row.rollout for row in application.workloads if is_unfinished(row))
     return any(rollout.active and rollout.obstacle in {None, Obstacle.IMAGE} for rollout in rollouts)
 
 
@@ -60,58 +129,16 @@ def version_warnings(cluster: ClusterState, application: Application) -> Iterato
     """Yield a sentence for each chosen version that is not the newest one, or is not known to work."""
     for row in application.workloads:
         name, current = row.spec.own_name, cluster.workloads[row.workload_id]
-        runs = (cluster.workloads[one] for one in cluster.names.named(row.spec.name))
-        if row.version != current.version:
+        latest = find_latest(cluster, row.instance, name) or row
+        if row.version < current.version:
             yield Harmless.STATE.note(
                 f"the backup contains version {row.version} of {name}, because the deployment of version"
                 f" {current.version} has not succeeded so far"
             )
-        elif _is_unfinished(row):
+        elif is_unfinished(row) and row.version == current.version:
             yield Tolerated.PARTIAL_BACKUP.note(
                 f"the backup contains version {row.version} of {name}, whose update has not finished;"
                 " back up again after the update"
             )
-        elif any(run.created_ms > row.created_ms and run.spec.app == row.spec.app for run in runs):
+        elif latest.workload_id != row.workload_id:
             yield Harmless.STATE.note(f"the backup contains {name} as it was in its last successful run")
-
-
-def _is_unfinished(row: WorkloadRecord) -> bool:
-    rollout = row.rollout
-    is_through = rollout.through and rollout.failed != row.version
-    return rollout.phase is not Phase.SETTLED and rollout.good is not None and not is_through
-
-
-def _in_open_deployment(rows: Sequence[WorkloadRecord]) -> Iterator[WorkloadRecord]:
-    """Yield the workloads whose updates are unfinished, and those that were updated with them."""
-    undecided = (row for row in rows if _is_unfinished(row) or row.rollout.failed == row.rollout.newest)
-    times_ms = {row.rollout.deployed_ms for row in undecided if row.spec.together} - {0}
-    for row in rows:
-        is_new = row.spec.together and row.version == row.rollout.newest
-        if _is_unfinished(row) or (is_new and row.rollout.deployed_ms in times_ms):
-            yield row
-
-
-def _with_new_image(new: WorkloadRecord, old: WorkloadRecord) -> WorkloadRecord:
-    """Return the new version; or the old one with the new image, if only one of them pins the same tag."""
-    tag = new.spec.image
-    is_repinned = old.spec.image == tag and tag in {exact_image(new.spec), exact_image(old.spec)}
-    if is_repinned and new.spec.pushed == old.spec.pushed:
-        return replace(old, spec=replace(old.spec, pulled=new.spec.pulled))
-    return new
-
-
-def _rolled_back(cluster: ClusterState, row: WorkloadRecord) -> WorkloadRecord:
-    earlier = cluster.version(row.workload_id, row.rollout.good or row.rollout.previous)
-    spec = replace(earlier.spec, replicas=row.spec.replicas)
-    return replace(row, version=earlier.version, spec=spec, env=earlier.env)
-
-
-def _may_have_converted(cluster: ClusterState, new: WorkloadRecord, old: WorkloadRecord) -> bool:
-    """Return whether a new image works on a workload's data, and has not failed so far."""
-    if exact_image(new.spec) == exact_image(old.spec) or not writes_data(cluster, new.spec):
-        return False
-    if not _is_unfinished(new):
-        return True
-    records = (one for one in cluster.latest(new.workload_id).values() if one.version == new.version)
-    is_running = any(one.state is AssignmentState.RUNNING and not one.restarts for one in records)
-    return is_running and new.rollout.failed != new.version

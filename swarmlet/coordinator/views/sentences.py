@@ -8,7 +8,8 @@ from typing import Any, Final
 import msgspec
 
 from swarmlet.clock import spoken
-from swarmlet.coordinator.store import commands, revisions, work_commands
+from swarmlet.coordinator.apps.records import Purpose
+from swarmlet.coordinator.store import commands, version_history, work_commands
 from swarmlet.coordinator.store.backup_records import DAMAGED
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.model.digest import sha256_hex
@@ -91,17 +92,17 @@ def sentence(user: str, command: AnyCommand, names: Names, versions: Versions) -
 def _deployment(command: work_commands.Deploy, names: Names, versions: Versions) -> str:
     if command.dropped is Dropped.REMOVED:
         return f"removed {command.app or names(command.stop[-1])}."
+    if command.aim and command.aim.purpose is Purpose.ROLL_BACK:
+        return f"rolled {command.app} back: {_list_parts(command, names, versions)}."
+    if command.stop and not (command.dropped or command.aim or command.submit or command.steer):
+        return f"stopped {command.app or names(command.stop[-1])}."
     made = [(asked, versions.get((asked.workload_id, command.at_ms))) for asked in command.update]
     if earlier := _rollback(command, made[0][1] if made else None):
         words = f"rolled {command.update[0].spec.own_name} back to version {earlier}."
     elif made and all(asked.at_once and version and version.changes == () for asked, version in made):
         words = f"restarted {few([asked.spec.own_name for asked, _ in made], _NAMED)}."
     else:
-        parts = [*_parts(command, names, versions)]
-        more = f"; and {len(parts) - _NAMED} more" if len(parts) > _NAMED else ""
-        words = (
-            f"deployed{command.app and ' '}{command.app}: {'; '.join(parts[:_NAMED]) or 'no change'}{more}."
-        )
+        words = f"deployed{command.app and ' '}{command.app}: {_list_parts(command, names, versions)}."
     failed = (version for _, version in made if version and version.failed_ms)
     if first := min(failed, key=lambda version: len(version.failure), default=None):
         later = spoken(((first.failed_ms or 0) - command.at_ms) / 1000)
@@ -109,9 +110,15 @@ def _deployment(command: work_commands.Deploy, names: Names, versions: Versions)
     return words
 
 
+def _list_parts(command: work_commands.Deploy, names: Names, versions: Versions) -> str:
+    parts = [*_parts(command, names, versions)]
+    more = f"; and {len(parts) - _NAMED} more" if len(parts) > _NAMED else ""
+    return f"{'; '.join(parts[:_NAMED]) or 'no change'}{more}"
+
+
 def _rollback(command: work_commands.Deploy, made: VersionView | None) -> int:
     """Return the version whose request for a rollback has the command's intent; 0 if none has."""
-    earlier = range(max(1, made.version - revisions.MOST - 1), made.version) if made else ()
+    earlier = range(max(1, made.version - version_history.MOST - 1), made.version) if made else ()
     return next(
         (number for number in earlier if _intent(RollbackRequest(version=number)) == command.intent), 0
     )
@@ -123,9 +130,10 @@ def _intent(request: object) -> str:
 
 def _parts(command: work_commands.Deploy, names: Names, versions: Versions) -> Iterator[str]:
     """Yield what a deployment did to its workloads."""
-    if command.submit:
-        new = [asked.spec.own_name for asked in command.submit]
+    if new := [asked.spec.own_name for asked in command.submit if not (asked.inherited or asked.history)]:
         yield f"{few(new, _NAMED)} {'are' if new[1:] else 'is'} new"
+    if resumed := [asked.spec.own_name for asked in command.submit if asked.history]:
+        yield f"{few(resumed, _NAMED)} {'start' if resumed[1:] else 'starts'} again"
     for asked in command.update:
         version = versions.get((asked.workload_id, command.at_ms))
         name, changes = asked.spec.own_name, version.changes if version else None

@@ -66,7 +66,7 @@ def test_an_app_with_a_migration_is_restored_while_its_update_lacks_an_image(wor
             assert (stalled.returncode, "SWL-588" in stalled.stderr) == (6, True), stalled.stderr
             backup = world.stratoswarm_ok("backup", "shop", str(tmp_path)).strip()
             done = world.stratoswarm("restore", backup, "--as", "copy")
-            assert (done.returncode, "migrate will run again" in done.stderr) == (0, True), done.stderr
+            assert (done.returncode, "migrate will run" in done.stderr) == (0, False), done.stderr
             assert "misspelt:1" in world.stratoswarm_ok("apps", "-o", "json")
         finally:
             for app in ("shop", "copy"):
@@ -74,7 +74,7 @@ def test_an_app_with_a_migration_is_restored_while_its_update_lacks_an_image(wor
 
 
 @pytest.mark.docker
-def test_a_migration_that_fails_on_restored_data_runs_once_and_ends_the_restore(world: World, tmp_path: Path):
+def test_a_migration_that_is_not_safe_to_repeat_is_not_repeated_by_a_restore(world: World, tmp_path: Path):
     world.start_coordinator()
     nodes(world, "a", allow=("--allow", "docker"))
     with shell_image() as image:
@@ -86,10 +86,11 @@ def test_a_migration_that_fails_on_restored_data_runs_once_and_ends_the_restore(
         try:
             world.stratoswarm_ok("deploy", compose(tmp_path, {"volumes": {"data": None}}, **services))
             backup = world.stratoswarm_ok("backup", "shop", str(tmp_path)).strip()
-            assert world.stratoswarm("restore", backup, "--replace").returncode == 1
+            world.stratoswarm_ok("restore", backup, "--replace")
             world.stratoswarm_ok("backup", "shop", str(tmp_path / "after.tar"))
-            assert b"\0ran\nran\n\0" in (tmp_path / "after.tar").read_bytes()
-            assert world.stratoswarm("restore", backup, "--as", "copy").returncode == 1
+            assert b"\0ran\n\0" in (tmp_path / "after.tar").read_bytes()
+            world.stratoswarm_ok("restore", backup, "--as", "copy")
+            assert world.workload("copy%2Fmigrate")["state"] == "succeeded"
             assert world.workload("shop%2Fmigrate")["name"] == "shop/migrate"
         finally:
             for app in ("shop", "copy"):

@@ -139,10 +139,12 @@ class Life:
     # ---- operations
 
     def deploy(self, *, prune: bool = False, pulls: bool | None = None) -> None:
-        file = dict(self.file)
+        file, overlaps = dict(self.file), not self.is_calm
 
         def whole(app: App) -> list[App]:
-            return [app.deploy(file, prune=prune)._replace(pulls=app.pulls if pulls is None else pulls)]
+            app = app._replace(pulls=app.pulls if pulls is None else pulls)
+            # It may fail with a bad deployment that it overlaps, and the schedule then stays.
+            return [app.deploy(file, prune=prune), *[app] * overlaps]
 
         every = () if pulls is None else ("--every", "night" if pulls else "off")
         self._deploy("deploy", file, (*["--prune"] * prune, *every), whole)
@@ -323,7 +325,9 @@ class Life:
             raise self._break(Promise.END, fault)
         running = [program for program in self.world.list_running() if program.service]
         if len({program.node for program in running}) > 1:
-            raise self._break(Promise.SERVICES, "the app runs on two nodes")
+            raise self._break(
+                Promise.SERVICES, f"the app is split: {[(one.service, one.node) for one in running]}"
+            )
         if waiting := [reason for node in self.world.nodes.values() for reason in node.list_waiting()]:
             raise self._break(Promise.SERVICES, f"a replica waits or keeps restarting: {waiting[0]}")
         services = sorted((one.service, one.image, *one.folders) for one in running)

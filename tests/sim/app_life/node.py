@@ -93,9 +93,14 @@ class Node:
         given = OwnDrivers({Kind.PROCESS: FakeDriver(), Kind.CONTAINER: self.engine})
         given.whole = Drivers(given, None, volumes)
         given.whole.fetcher = lambda: self.engine
-        given.whole.transfers = cache(
-            lambda runs: Transfers(settings, volumes, lambda: store, runs, lambda: 0)
-        )
+        self._transfers = made = list[Transfers]()
+
+        @cache
+        def make_transfers(runs) -> Transfers:
+            made.append(Transfers(settings, volumes, lambda: store, runs, lambda: 0))
+            return made[-1]
+
+        given.whole.transfers = make_transfers
         return given
 
     async def cut_power(self) -> None:
@@ -107,6 +112,9 @@ class Node:
         await self._supervisor.close()
         self.engine.cut_power()
         await asyncio.gather(*ending, return_exceptions=True)
+        for ahead in (transfers._ahead for transfers in self._transfers):  # a real agent's locks end with it
+            for name in [*ahead._writings]:
+                await ahead.drop(name)
 
     def list_waiting(self) -> list[str]:
         """Return the reasons of the replicas that should run here, and do not."""

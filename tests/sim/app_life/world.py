@@ -21,10 +21,13 @@ from swarmlet.cli import cluster as command_line
 from swarmlet.coordinator import leader, startup
 from swarmlet.coordinator import wiring as wiring_module
 from swarmlet.coordinator.apps.registry import Registry
+from swarmlet.coordinator.apps.targets import list_needed
 from swarmlet.coordinator.host.listeners import ListenOptions
 from swarmlet.coordinator.mesh.hub import Hub
 from swarmlet.coordinator.nodes.streams import Streams
+from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.names import is_over, is_replaced
+from swarmlet.coordinator.state.rendering import find_definition, render
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import AdmitNode
 from swarmlet.coordinator.store.results import Snapshot
@@ -96,17 +99,30 @@ class World:
         return self.wait_for(self._wiring.store.read(queries.snapshot))
 
     def compare_records(self) -> str:
-        """Return how the apps in memory differ from the stored ones, if they do."""
-        stored, known = self.read_store(), self._wiring.cluster.apps
-        found = Registry(stored.apps, stored.instances)
-        is_same = (found.apps, found.instances) == (known.apps, known.instances)
-        return (
-            "" if is_same else f"stored {found.apps} {found.instances}, known {known.apps} {known.instances}"
-        )
+        """Return how the records in memory differ from the stored ones, or from the workloads."""
+        stored, cluster = self.read_store(), self._wiring.cluster
+        found = Registry(stored.apps, stored.instances, stored.definitions)
+        for kind in ("apps", "instances", "definitions"):
+            if getattr(found, kind) != getattr(cluster.apps, kind):
+                return f"stored {getattr(found, kind)}, known {getattr(cluster.apps, kind)}"
+        for key, instance in cluster.apps.instances.items():
+            specs, members = render(cluster, instance, instance.target), list_members(cluster, key)
+            if specs.keys() != {row.spec.own_name for row in members}:
+                return f"{instance} has other members than its target"
+            for row in (row for row in members if not is_over(cluster, row)):
+                number = instance.target.services[row.spec.own_name]
+                defined = cluster.unseal(find_definition(cluster, instance, row.spec.own_name, number).record)
+                if defined.image != row.spec.image or defined.ports != row.spec.ports:
+                    return f"{row.spec.name} does not run its definition in {instance}"
+        return ""
 
     def _check_records(self, command: object, _result: object) -> None:
-        """Note a running workload that its instance does not know, or that lacks its name on nodes."""
+        """Note a missing definition, and a running workload that its instance does not know."""
         cluster = self._wiring.cluster
+        apps = cluster.apps.apps.values()
+        needed = set().union(*(list_needed(app, cluster.apps.list_instances(app.app_id)) for app in apps))
+        if needed - cluster.apps.definitions.keys():
+            self.faults.found.append(f"{needed - cluster.apps.definitions.keys()} is gone after {command}")
         for row in cluster.workloads.values():
             holder = cluster.apps.find_holder(row.spec.name)
             is_known = holder == (row.spec.app, row.spec.own_name) and not is_replaced(cluster, row)

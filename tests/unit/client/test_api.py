@@ -14,7 +14,7 @@ from swarmlet.client.api import Api
 from swarmlet.coordinator.api.routes import BEFORE, ROUTES
 from swarmlet.model.pasted_file import EditedView, FileView, TranslationView
 from swarmlet.model.people import ApiPortView
-from swarmlet.model.versions import VersionList
+from swarmlet.model.versions import RevisionList, VersionList
 from swarmlet.model.views import WorkloadList, WorkloadView
 from tests.fakes.api import FakeApi
 
@@ -62,6 +62,7 @@ def test_the_public_requests_are_all_that_the_methods_take() -> None:
             FileView,
             EditedView,
             VersionList,
+            RevisionList,
             ApiPortView,
         )
     }  # load late

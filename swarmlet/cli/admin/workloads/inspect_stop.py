@@ -162,9 +162,10 @@ def stop(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         )
     items = applications.in_start_order(args.app, api)[::-1]
     members = [item.workload_id for item in items]
-    for workload_id in members:  # without waiting: the node ends those first that depend on others
-        api.workloads.stop(workload_id)
-    applications.remove_objects({item.spec.app for item in items}, api)
+    apps = {item.spec.app for item in items}
+    for app in apps:
+        api.deployments.stop(app)
+    applications.remove_objects(apps, api)
     return with_each([*args.workload, *members], lambda name: _stop(name, args, api, render), render)
 
 

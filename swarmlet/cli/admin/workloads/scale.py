@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Mapping
 from functools import partial
+
+from msgspec.structs import replace
 
 from swarmlet.cli.numbers import instant, whole
 from swarmlet.cli.output import replicas
@@ -18,12 +21,13 @@ from swarmlet.client.progress import in_window, stayed, why_taken_back, why_wait
 from swarmlet.client.rollout import until_settled
 from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.brief_views import shown_wanted
+from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.membership import NodeState
 from swarmlet.model.names import to_node_name
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
 from swarmlet.model.rollout import Phase
 from swarmlet.model.states import TERMINAL, AssignmentState
-from swarmlet.model.versions import RollbackRequest
+from swarmlet.model.versions import AppRollbackRequest, RollbackRequest
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import ends_by_itself
 from swarmlet.tokens.durations import length_of_time
@@ -144,8 +148,8 @@ def add_rollback(parser: Parser) -> None:
     """Add the options of ``rollback``."""
     add_common(parser)
     parser.epilog = (
-        "For an app, only the services that its last update changed are rolled back. Data in volumes is not"
-        " rolled back. A second rollback undoes the first."
+        "For an app, this undoes the last deployment. Data in volumes is not rolled back, and no job runs."
+        " A second rollback undoes the first."
     )
     parser.add_argument("workload", metavar="NAME", help="an app, or one service as SERVICE or APP/SERVICE")
     parser.add_argument(
@@ -156,33 +160,36 @@ def add_rollback(parser: Parser) -> None:
 
 
 def rollback(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
-    """Roll back a service, or the services that the last update of an app changed."""
+    """Undo the last deployment of an app, or roll back a service."""
     name = args.workload
     apps = set() if "/" in name else {name, to_node_name(name)} - {""}
-    items = api.workloads.list().items
-    services = [item for item in items if item.spec.app in apps and not ends_by_itself(item.spec)]
-    if args.to is not None:  # versions belong to one service, which may have the name of its app
-        services = [item for item in services if item.spec.own_name in apps] or services
-    if len(services) < 2:
-        args.workload = services[0].workload_id if services else name
-        return steer(UpdateAction.REVERT, args, api, render)
-    if args.to is not None:
+    members = [item for item in api.workloads.list(ended=args.to is None).items if item.spec.app in apps]
+    if members and args.to is None:
+        changes = api.deployments.roll_back(members[0].spec.app, AppRollbackRequest()).items
+        return _follow_rollback({change.name: change for change in changes}, args, api, render)
+    # Versions belong to one service, which may have the name of its app.
+    services = [item for item in members if not ends_by_itself(item.spec)]
+    services = [item for item in services if item.spec.own_name in apps] or services
+    if services[1:]:
         detail = f"--to needs one service, because each service of {name} has its own version numbers"
         raise usage_error(detail, f"stratoswarm rollback {name}/SERVICE --to {args.to}")
-    updated = applications.last_updated(services, api)
-    if not updated:
-        raise usage_error(f"{name} has no earlier version to roll back to", "stratoswarm deploy FILE")
-    started: dict[str, WorkloadView] = {}
+    args.workload = services[0].workload_id if services else name
+    return steer(UpdateAction.REVERT, args, api, render)
 
-    def revert(ref: str) -> None:
-        started[ref] = api.workloads.steer_update(ref, SteerRequest(action=UpdateAction.REVERT))
 
-    def follow(ref: str) -> None:
-        _follow(started[ref], args, api, render)
+def _follow_rollback(
+    changes: Mapping[str, ChangeView], args: argparse.Namespace, api: Api, render: Renderer
+) -> Exit:
+    def follow(name: str) -> None:
+        if changes[name].change is Change.REMOVE:
+            render.out(f"{name}: stopped, because the earlier deployment does not have it")
+            return
+        item = api.workloads.get(changes[name].workload_id)
+        _follow(replace(item, version=changes[name].version), args, api, render)
 
-    # All start before the first wait, so that Ctrl-C does not leave the app half rolled back.
-    code = with_each(updated, revert, render)
-    return max(code, with_each([*started], follow, render))
+    if not changes:
+        render.say("no running service has changed")
+    return with_each([*changes], follow, render)
 
 
 def add_status(parser: Parser) -> None:

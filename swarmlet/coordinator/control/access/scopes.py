@@ -21,7 +21,7 @@ from swarmlet.coordinator.scheduling.explanations import SectionPlanning
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.scoped_state import Section
 from swarmlet.coordinator.state.state_writer import StateWriter
-from swarmlet.coordinator.store import backup_records, pasted_files, queries, revisions
+from swarmlet.coordinator.store import backup_records, pasted_files, queries, version_history
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.sqlite import Store
@@ -168,11 +168,11 @@ _EMPTY: Final[dict[object, object]] = {
     queries.past_nodes: (),
     queries.secret: None,
     pasted_files.pasted: None,
-    revisions.failed_ms: None,
-    revisions.of_workload: (),
+    version_history.failed_ms: None,
+    version_history.of_workload: (),
 }
 #: The reads whose first argument is a workload's ID; they are answered for the user's own workloads.
-_OF_A_WORKLOAD: Final = (revisions.failed_ms, revisions.of_workload)
+_OF_A_WORKLOAD: Final = (version_history.failed_ms, version_history.of_workload)
 
 
 class _EmptyStore:

@@ -1,74 +1,111 @@
-"""Starts a stopped application again, and removes an application."""
+"""Stops an application, starts it again, and removes it."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
+from msgspec.structs import replace
+
+from swarmlet.coordinator.apps.records import Aim, Instance, Purpose
+from swarmlet.coordinator.apps.targets import compare
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.access.name_checks import refuse_offsite
-from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
+from swarmlet.coordinator.control.access.privileged_apps import refuse_dashboard_proxy, refuse_privileged
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
-from swarmlet.coordinator.control.deployments.stored_requests import stored_request
-from swarmlet.coordinator.control.workloads import versions
+from swarmlet.coordinator.control.deployments.plans import Occasion
+from swarmlet.coordinator.control.deployments.stored_requests import request_for
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.dependencies import Dependencies, is_unproven
 from swarmlet.coordinator.state.instances import list_latest
-from swarmlet.coordinator.state.names import has_failed, oldest_first
+from swarmlet.coordinator.state.job_results import list_awaited
+from swarmlet.coordinator.state.names import has_failed, is_over, oldest_first, shown_name
+from swarmlet.coordinator.state.rendering import render
+from swarmlet.coordinator.state.safe_target import find_safe_target, is_unfinished
 from swarmlet.coordinator.store.work_commands import Deploy
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.names import to_node_name
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Dropped
-from swarmlet.model.workload import ends_by_itself, is_service
+from swarmlet.model.warning_classes import Harmless
+from swarmlet.model.workload import WorkloadSpec, is_service
 
 
 async def start(context: Context, name: str) -> DeploymentView:
-    """Deploy the stopped workloads of an application as they were, with the same images and history."""
+    """Deploy the stopped workloads of an application as they were, with the same images and history.
+
+    A deployment that had not finished when the whole application was stopped is taken back.
+    """
     cluster = context.services.cluster
     last = _workloads(context, name, "start")[-1]
-    latest = list_latest(cluster, last.instance) if last.instance else [last]
-    newest = {row.spec.own_name: row for row in latest}
-    rows = [row for row in newest.values() if not row.rollout.dropped]
+    rows = [row for row in (list_latest(cluster, last.instance) or [last]) if not row.rollout.dropped]
     if not rows:
         raise invalid_request(
             f"{name} was removed",
             "deploy the app's file again; volumes that were not deleted are reused",
         )
-    ended = {
-        row.spec.own_name
-        for row in rows
-        if row.stopping or (is_service(row.spec) and has_failed(cluster, row))
-    }
-    tasks = _unfinished_tasks(cluster, [row for row in rows if row.spec.own_name in ended], rows)
-    rows, ended = [tasks.get(row.spec.own_name, row) for row in rows], ended | tasks.keys()
-    newest |= tasks
-
-    async def with_histories(plan: deploy.Plan) -> deploy.Plan:
-        started = (diff.spec for diff in plan.diffs if diff.change is Change.CREATE)
-        earlier = {plan.ids[spec.name]: newest[spec.own_name] for spec in started}
-        histories = {new: await versions.history_for(context, row, new) for new, row in earlier.items()}
-        return plan._replace(histories=histories)
-
-    return await deploy.deploy(context, stored_request(cluster, rows, ended), with_histories)
+    if (instance := cluster.apps.instances.get(last.instance)) is None:
+        worked = cluster.whole_spec(last.workload_id, last.rollout.good if is_unfinished(last) else None)
+        specs, aim = {last.spec.own_name: replace(worked, replicas=last.wanted)}, Aim()
+    else:
+        aim = _choose_aim(cluster, instance, rows)
+        specs = render(cluster, instance, aim.target or instance.target)
+    latest = {row.spec.own_name: row for row in rows}
+    starting = _list_starting(cluster, instance, [*specs.values()], latest)
+    request = request_for([*specs.values()], starting, rows)
+    view = await deploy.deploy(context, request, Occasion(aim, stored=specs))
+    notes = [Harmless.STATE.note(f"the last deployment of {name} was rolled back, because {aim.failure}")]
+    return replace(view, warnings=(*view.warnings, *notes * bool(aim.failure)))
 
 
-def _unfinished_tasks(
-    cluster: ClusterState, starting: Sequence[WorkloadRecord], rows: Sequence[WorkloadRecord]
-) -> dict[str, WorkloadRecord]:
-    """Return the run to repeat for each failed or stopped task that the starting workloads wait for.
+def _choose_aim(cluster: ClusterState, instance: Instance, members: Sequence[WorkloadRecord]) -> Aim:
+    """Return the aim of a start: the safe target, unless some services already run the present one."""
+    safe = find_safe_target(cluster, instance)
+    is_whole = len(members) == len(instance.target.services)  # a restricted user may see only some
+    if not (
+        is_whole and compare(instance.target, safe.target) and all(is_over(cluster, row) for row in members)
+    ):
+        return Aim()
+    failure = "it had not finished when the app was stopped"
+    return Aim(Purpose.GIVE_UP, target=safe.target, base=instance.target, trial=safe.trial, failure=failure)
 
-    Services whose update was rolled back get the run that last succeeded, as in a backup.
-    """
-    application = Dependencies(cluster, rows[0].instance)
-    good = {run.spec.own_name: run for run in application.last_successes(starting)}
-    awaited = {item.row.spec.own_name for row in starting for item in application.through_tasks(row)}
-    tasks = (row for row in rows if ends_by_itself(row.spec) and row.spec.own_name in awaited)
-    unfinished = {row.spec.own_name: row for row in tasks if row.stopping or has_failed(cluster, row)}
-    if any(map(is_unproven, starting)):  # their new versions need the new run
-        return unfinished
-    return {name: good.get(name, row) for name, row in unfinished.items()}
+
+def _list_starting(
+    cluster: ClusterState,
+    instance: Instance | None,
+    specs: Sequence[WorkloadSpec],
+    latest: Mapping[str, WorkloadRecord],
+) -> set[str]:
+    """Return the stopped and the failed services, and the jobs that may have to run with them."""
+
+    def has_ended(spec: WorkloadSpec, *, may_have_failed: bool) -> bool:
+        row = latest.get(spec.own_name)
+        return row is None or row.stopping or (may_have_failed and has_failed(cluster, row))
+
+    ended = [spec for spec in specs if has_ended(spec, may_have_failed=is_service(spec))]
+    awaited = (spec for spec in list_awaited(specs, ended) if has_ended(spec, may_have_failed=True))
+    return {spec.own_name for spec in (*ended, *awaited)}.union(instance.done if instance else ())
+
+
+async def stop(context: Context, name: str) -> DeploymentView:
+    """Stop all workloads of an application that have not ended, in one step. It can be started again."""
+    cluster = context.services.cluster
+    rows = _workloads(context, name, "stop --app")
+    running = [row for row in rows if not is_over(cluster, row)]
+    refuse_offsite(context.access, (row.spec for row in running))
+    refuse_dashboard_proxy(context, [row.spec for row in running])
+    ids = tuple(row.workload_id for row in running)
+    command = Deploy(
+        at_ms=context.now_ms(), actor=context.actor, key=context.key, app=rows[0].spec.app, stop=ids
+    )
+    if ids:
+        await context.writer.apply(replace(command, intent=f"stop:{command.app or name}"))
+    stopped = (row for row in map(cluster.workloads.get, ids) if row)
+    items = (
+        ChangeView(name=shown_name(cluster, row.spec), change=Change.REMOVE, workload_id=row.workload_id)
+        for row in stopped
+    )
+    return DeploymentView(app=command.app, items=tuple(items))
 
 
 async def remove(context: Context, name: str) -> DeploymentView:

@@ -41,12 +41,18 @@ _SPREAD: Final = (
 
 
 def in_application(
-    cluster: ClusterState, app: str, specs: Iterable[WorkloadSpec], volumes: Collection[str] = ()
+    cluster: ClusterState,
+    app: str,
+    specs: Iterable[WorkloadSpec],
+    volumes: Collection[str] = (),
+    *,
+    prune: bool = False,
 ) -> list[WorkloadSpec]:
     """Return the workloads of an application with names that are unique in the cluster.
 
     They do not run together if earlier versions left their data on several nodes: no data moves by itself.
-    ``volumes`` belong to the whole application, and keep their data whichever workloads mount them.
+    ``volumes`` belong to the whole application, and keep their data whichever workloads mount them. With
+    ``prune`` it has no other workloads.
     """
     requested = list(specs)
     if not app:
@@ -57,9 +63,11 @@ def in_application(
     for spec in requested:
         refuse_lost_name(cluster.whole, app, spec.name)
     names = {spec.name: unique_name(cluster.whole, app, spec.name) for spec in requested}
-    named = _named(cluster, app, requested, names)
+    homes = _homes(cluster, app, [spec.name for spec in requested if spec.together])
+    is_spread = len({uid for uid, row, _ in homes if not prune or row.spec.own_name in names}) > 1
+    named = _named(cluster, app, requested, names, is_spread=is_spread)
     if taken := project_volumes.heirs(cluster.whole, named, volumes):
-        named = _named(cluster, app, requested, names | taken)
+        named = _named(cluster, app, requested, names | taken, is_spread=is_spread)
     project_volumes.refuse_orphans(cluster.whole, named, volumes)
     project_volumes.refuse_running(cluster.whole, names, taken)
     return named
@@ -91,12 +99,14 @@ def _with_replicas_of_mains(
 
 
 def _named(
-    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], names: Mapping[str, str]
+    cluster: ClusterState,
+    app: str,
+    specs: Sequence[WorkloadSpec],
+    names: Mapping[str, str],
+    *,
+    is_spread: bool,
 ) -> list[WorkloadSpec]:
     """Return workloads under their unique ``names``, with the owners that their shared volumes had."""
-    is_spread = (
-        len({uid for uid, _, _ in _homes(cluster, app, [spec.name for spec in specs if spec.together])}) > 1
-    )
     before = [row.spec for row in list_history(cluster, cluster.apps.find_instance(app))]
     own = {spec.name: spec.own_name for spec in before} | {unique: name for name, unique in names.items()}
     complete = with_owners(specs, [_renamed(spec, own) for spec in before])

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.definitions import PullSchedule, with_pull_schedule
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.store.work_commands import Adjust
 from swarmlet.model.deployment_view import Change
@@ -14,8 +15,10 @@ from swarmlet.model.requests import DeployRequest
 from swarmlet.model.workload import WorkloadFields, ends_by_itself, with_schedule_of
 
 
-def adjustments(request: DeployRequest, diffs: Iterable[Difference]) -> Iterator[Adjust]:
-    """Yield a deployment's schedule for the workloads that it leaves out, and the versions that it replaces.
+def adjustments(
+    request: DeployRequest, diffs: Iterable[Difference], pulls: PullSchedule | None
+) -> Iterator[Adjust]:
+    """Yield a deployment's schedules for the workloads that it leaves out, and the versions that it replaces.
 
     Otherwise those workloads would keep the old schedule, and a rollback would bring it back.
     """
@@ -25,7 +28,9 @@ def adjustments(request: DeployRequest, diffs: Iterable[Difference]) -> Iterator
         if row is None or row.stopping or change not in {Change.UPDATE, Change.UNCHANGED, Change.GONE}:
             continue
         source = named.get(row.spec.own_name) or (scheduled if _has_schedule(row.spec) else None)
-        if source and (spec := with_schedule_of(row.spec, source)) != row.spec:
+        spec = with_schedule_of(row.spec, source) if source else row.spec
+        spec = with_pull_schedule(spec, pulls) if pulls and change is Change.GONE else spec
+        if spec != row.spec:
             yield Adjust(row.workload_id, row.version, replace(spec, replicas=row.wanted), lasting=True)
 
 

@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import secrets
 from collections import Counter
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from types import MappingProxyType
+from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.definitions import may_pull
+from swarmlet.coordinator.apps.records import Aim
 from swarmlet.coordinator.control.access.name_checks import permitted, refuse_offsite
 from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.contents import refuse_missing
-from swarmlet.coordinator.control.context import Context, Services
+from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import (
     backup_schedules,
     domain_claims,
@@ -34,15 +35,12 @@ from swarmlet.coordinator.control.deployments.applications import (
     why_spread,
 )
 from swarmlet.coordinator.control.deployments.compose_placement import place_app
-from swarmlet.coordinator.control.deployments.dependents import (
-    carried_over,
-    with_dependents,
-)
+from swarmlet.coordinator.control.deployments.dependents import with_dependents
 from swarmlet.coordinator.control.deployments.differences import (
     Difference,
+    changed_fields,
     differences,
     left_volumes,
-    list_ending,
 )
 from swarmlet.coordinator.control.deployments.host_changes import (
     host_warnings,
@@ -52,9 +50,10 @@ from swarmlet.coordinator.control.deployments.host_changes import (
     refuse_subnets,
     refuse_unpinned_volumes,
 )
-from swarmlet.coordinator.control.deployments.stored_specs import (
-    Sealer,
-)
+from swarmlet.coordinator.control.deployments.job_runs import decide_jobs
+from swarmlet.coordinator.control.deployments.plans import Occasion, Plan
+from swarmlet.coordinator.control.deployments.resuming import list_resumed
+from swarmlet.coordinator.control.deployments.store_command import make_command, steer_of
 from swarmlet.coordinator.control.deployments.unasked_changes import (
     Prepared,
     keep_finished_jobs,
@@ -67,7 +66,7 @@ from swarmlet.coordinator.control.images.deployment_images import NEW, errands_o
 from swarmlet.coordinator.control.images.image_survey import PullTask
 from swarmlet.coordinator.control.images.pushed import with_image
 from swarmlet.coordinator.control.secrets import refuse_unset, with_secrets
-from swarmlet.coordinator.control.workloads.submissions import refuse_hidden_name, submitted_spec
+from swarmlet.coordinator.control.workloads.submissions import lost_image, refuse_hidden_name, submitted_spec
 from swarmlet.coordinator.feasibility.facts import Demand, demand_of
 from swarmlet.coordinator.feasibility.filters import barred, refuse
 from swarmlet.coordinator.host import time_zones
@@ -80,17 +79,17 @@ from swarmlet.coordinator.scheduling.updates.rollout import starts_first
 from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.names import is_over, shown_name
-from swarmlet.coordinator.state.workload_status import has_failed_update
+from swarmlet.coordinator.state.workload_status import ALREADY_DONE, has_failed_update
 from swarmlet.coordinator.store.results import LostRaceError
-from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, History, Steer
+from swarmlet.coordinator.store.work_commands import Deploy, Steer
 from swarmlet.coordinator.transfers.destinations import folder_warnings, refuse_uncopied_schedules
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.manifests.deploy_file.backups import disagreements
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model import cron
-from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.deployment_view import KEEPS_VERSION, Change, ChangeView, DeploymentView, FetchLine
 from swarmlet.model.names import few
 from swarmlet.model.pulls import Finding
@@ -98,56 +97,26 @@ from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import (
     DeployRequest,
 )
-from swarmlet.model.rollout import Dropped, Phase, Rollout, sized
+from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Mode
-from swarmlet.model.steps import all_env
-from swarmlet.model.update_policy import OnFailure
 from swarmlet.model.volumes import FolderCopy
 from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
-from swarmlet.model.workload import WorkloadSpec, privileges_of, with_settings_change
+from swarmlet.model.workload import WorkloadSpec, privileges_of
 from swarmlet.model.workload_requests import SubmitRequest
 
 #: Tries of a decision while the scheduler changes the same workload.
 TRIES = 5
 #: Most replicas for which a dry run looks for a node.
 _SHOWN = 1000
+_BY_USER = Occasion()
 
 
-class Plan(NamedTuple):
-    """The changes of a deployment, which passed all checks.
-
-    Attributes:
-        request: The deployment.
-        diffs: The change of each workload.
-        ids: The ids of new workloads, by their names.
-        found: What registries said about the tags of images.
-        warnings: Sentences for the sender.
-        steer: Further changes of replicas, which are made together with the others.
-        released: The changes by which workloads that end or have ended give up their domains.
-        copies: The volumes to copy into shared folders first, by the uids of their nodes.
-        histories: The versions that new workloads take over, by the ids of these.
-    """
-
-    request: DeployRequest
-    diffs: Sequence[Difference]
-    ids: dict[str, str]
-    found: Sequence[Finding]
-    warnings: tuple[WarningText, ...] = ()
-    steer: tuple[Steer, ...] = ()
-    released: tuple[Adjust, ...] = ()
-    copies: Mapping[str, Sequence[FolderCopy]] = MappingProxyType({})
-    histories: Mapping[str, History] = MappingProxyType({})
-
-
-async def deploy(
-    context: Context, request: DeployRequest, amend: Callable[[Plan], Awaitable[Plan]] | None = None
-) -> DeploymentView:
-    """Apply an application's workloads, or show what that would change; ``amend`` adds to the plan."""
+async def deploy(context: Context, request: DeployRequest, occasion: Occasion = _BY_USER) -> DeploymentView:
+    """Apply an application's workloads, or show what that would change."""
     found: Sequence[Finding] | None = None
     for tries_left in reversed(range(TRIES)):
         try:
-            plan = await planned(context, request, found=found)
-            plan = await amend(plan) if amend else plan
+            plan = await planned(context, request, found=found, occasion=occasion)
             found = plan.found
             await enact(context, plan._replace(steer=(*plan.steer, *_accepted_reverts(plan))))
         except SwarmletError as refusal:
@@ -173,6 +142,7 @@ async def planned(
     request: DeployRequest,
     replicas: Mapping[str, int] | None = None,
     found: Sequence[Finding] | None = None,
+    occasion: Occasion = _BY_USER,
 ) -> Plan:
     """Return the changes of a deployment, or raise its refusal; change nothing.
 
@@ -181,6 +151,7 @@ async def planned(
         request: The deployment.
         replicas: Numbers of replicas by own names, which may be 0 unlike those of a request.
         found: What registries said for an earlier plan of this request.
+        occasion: Why it is deployed.
     """
     ids, cluster = [secrets.token_hex(8) for _ in request.workloads], context.services.cluster
     requested = _specs(request, ids)
@@ -199,8 +170,11 @@ async def planned(
     warnings += tuple(domain_claims.misspelt_endings(completed))
     warnings += () if request.prune else tuple(domain_claims.closed_paths(cluster, request.app, completed))
     specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
+    specs = await _with_stored_images(context, specs, occasion.stored) if occasion.stored else specs
     diffs = differences(cluster, request.app, idle.kept(cluster, request, specs), prune=request.prune)
-    diffs = tuple(with_dependents(cluster, request.app, diffs))
+    diffs = tuple(map(_without_waiting, diffs)) if occasion.is_held else diffs
+    jobs = decide_jobs(cluster, request.app, _with_leaving(cluster, request.app, diffs, occasion), occasion)
+    diffs = tuple(with_dependents(cluster, request.app, jobs.diffs))
     for created in (diff for diff in diffs if diff.change is Change.CREATE):
         refuse_hidden_name(context, created.spec.name)
     old_pins.refuse(cluster, diffs)
@@ -216,7 +190,55 @@ async def planned(
         await refuse_missing(context, [diff.spec for diff in diffs if diff.change in NEW])
     by_name = {diff.spec.name: workload_id for diff, workload_id in zip(diffs, ids, strict=False)}
     released = domain_claims.released(cluster, request)
-    return Plan(request, diffs, by_name, found, warnings, released=released, copies=copies)
+    return Plan(
+        request,
+        diffs,
+        by_name,
+        found,
+        warnings,
+        released=released,
+        copies=copies,
+        resumed=await list_resumed(context, diffs, by_name, occasion),
+        inherited=frozenset(jobs.inherited),
+        occasion=occasion._replace(aim=replace(occasion.aim, undone=tuple(sorted(jobs.undone)))),
+    )
+
+
+async def _with_stored_images(
+    context: Context, specs: Iterable[WorkloadSpec], stored: Mapping[str, WorkloadSpec]
+) -> list[WorkloadSpec]:
+    """Return workloads with the images that they had, whatever their names mean now, if those are kept."""
+    result = []
+    for spec in specs:
+        before = stored[spec.own_name]
+        is_kept = not await lost_image(context, before)
+        result.append(
+            replace(spec, pushed=before.pushed, before=before.before, pulled=before.pulled)
+            if is_kept
+            else spec
+        )
+    return result
+
+
+def _without_waiting(diff: Difference) -> Difference:
+    """Return a change that begins the version which waits for its window, if that is the one asked for."""
+    waits = diff.change in KEEPS_VERSION and diff.row is not None and diff.row.rollout.next is not None
+    return diff._replace(change=Change.UPDATE) if waits else diff
+
+
+def _with_leaving(
+    cluster: ClusterState, app: str, diffs: Sequence[Difference], occasion: Occasion
+) -> list[Difference]:
+    """Return changes that also remove the services which the target of a start lacks."""
+    if (target := occasion.aim.target) is None:
+        return [*diffs]
+    rows = (
+        row
+        for row in list_members(cluster, cluster.apps.find_instance(app))
+        if row.spec.own_name not in target.services
+    )
+    leaving = {row.spec.own_name: Difference(Change.REMOVE, row.spec, row) for row in rows}
+    return [*(diff for diff in diffs if diff.spec.own_name not in leaving), *leaving.values()]
 
 
 def _copies(
@@ -239,7 +261,18 @@ async def view_of(context: Context, plan: Plan) -> DeploymentView:
         view = await _dry_run_view(context, plan.request, plan.diffs)
     else:
         view = _deployment_view(context, plan.request, plan.diffs, plan.ids)
-    return replace(view, warnings=(*view.warnings, *plan.warnings))
+    items = (_as_planned(plan, item, diff.spec) for item, diff in zip(view.items, plan.diffs, strict=True))
+    return replace(view, items=tuple(items), warnings=(*view.warnings, *plan.warnings))
+
+
+def _as_planned(plan: Plan, item: ChangeView, spec: WorkloadSpec) -> ChangeView:
+    """Return the change of a new workload as users see it: a done job stays, a changed service is updated."""
+    if spec.name in plan.inherited:
+        return replace(item, change=Change.UNCHANGED, detail=ALREADY_DONE, nodes={}, reason="", remedy="")
+    if (resumed := plan.resumed.get(spec.name)) and resumed.base:
+        changes = dict.fromkeys((*changed_fields(resumed.base, spec), "starts again"))
+        return replace(item, change=Change.UPDATE, detail=", ".join(changes))
+    return item
 
 
 async def try_workload(context: Context, workload: SubmitRequest) -> DeploymentView:
@@ -271,19 +304,16 @@ async def enact(context: Context, plan: Plan) -> None:
             if row is not None and change in changes and (change is Change.UPDATE or finding):
                 yield row, pull_rules.noted(row.spec, spec, finding, now_ms)
 
-    if schedules := tuple(backup_schedules.adjustments(request, diffs)):
+    if schedules := tuple(backup_schedules.adjustments(request, diffs, _every(request))):
         first = Deploy(at_ms=now_ms, actor=context.actor, app=request.app, adjust=schedules)
         await context.writer.apply(first)
     updated = [*noted(Change.UPDATE)]
     await note(context, request.app, updated)
     listening = await context.services.check_ports([row.workload_id for row, _ in updated])
-    if (
-        _changes(diffs)
-        or plan.steer
-        or plan.released
-        or sources.find_new_source(context.services.cluster, request)
-    ):
-        await context.writer.apply(_command(context, plan, Sealer(context.services.keys), listening))
+    command = make_command(context, plan, listening)
+    changes_records = command.source or (command.aim and replace(command.aim, unproven={}) != Aim())
+    if _changes(diffs) or plan.steer or plan.released or changes_records:
+        await context.writer.apply(command)
     await note(context, request.app, noted(*KEEPS_VERSION))
 
 
@@ -346,7 +376,9 @@ async def _completed(
     """Return workloads with what the cluster adds: unique names, images, secrets; refuse what is taken."""
     reader, publishing = context.reader, context.services.publishing
     sources.refuse_other_project(context.services.cluster, request)
-    named = in_application(context.services.cluster, request.app, requested, request.app_volumes or ())
+    named = in_application(
+        context.services.cluster, request.app, requested, request.app_volumes or (), prune=request.prune
+    )
     if replicas := replicas or idle.replicas_of(context.services.cluster, request):
         named = [replace(spec, replicas=replicas.get(spec.own_name, spec.replicas)) for spec in named]
     told: list[WarningText] = []
@@ -372,7 +404,7 @@ async def _completed(
     for spec in specs:
         await refuse_unset(reader, spec, renewed)
     specs = list(pull_rules.carried(context.services.cluster, request.app, specs, _every(request)))
-    if request.every and not any(pull_rules.may_pull(spec) for spec in specs):
+    if request.every and not any(may_pull(spec) for spec in specs):
         told.append(Harmless.NO_EFFECT.note(pull_rules.NOTHING_TO_PULL))
     cluster = context.services.cluster
     if request.compose and request.app:
@@ -428,81 +460,6 @@ def _specs(request: DeployRequest, ids: list[str], *, is_new: bool = False) -> l
     if faults:
         raise invalid_request("; ".join(dict.fromkeys(faults)), "fix that and deploy again")
     return specs
-
-
-def _command(context: Context, plan: Plan, sealer: Sealer, listening: set[str]) -> Deploy:
-    request, diffs, ids = plan.request, plan.diffs, plan.ids
-    submit, update, cluster = list[Asked](), list[Asked](), context.services.cluster
-    adjust, now_ms = list[Adjust](), context.services.clock.wall_ms()
-    steer = [steer_of(row, replace(row.rollout, deployed_ms=now_ms)) for row in carried_over(diffs)]
-    # The store refuses a second steer of one workload, so these are scaled by an adjustment.
-    steered = {one.workload_id for one in (*steer, *plan.steer)}
-    for diff in diffs:
-        stored = sealer.stored(diff.spec)
-        if diff.change in {Change.CREATE, Change.REPLACE}:
-            new = sealer.asked(ids[diff.spec.name], diff.spec)
-            submit.append(replace(new, history=plan.histories.get(new.workload_id)))
-        elif diff.change is Change.UPDATE and diff.row is not None:
-            wait = wait_of(diff.spec.update, now_ms)
-            new_version = _on_trial(
-                context.services, sealer.asked(diff.row.workload_id, diff.spec), listening
-            )
-            update.append(replace(new_version, **wait._asdict()) if wait is not None else new_version)
-        elif diff.row is not None and diff.row.workload_id not in steered and _only_scales(diff, stored):
-            steer.append(steer_of(diff.row, sized(diff.row.rollout, diff.row.numbers, diff.spec.replicas)))
-        elif diff.change in {Change.SCALE, Change.ADJUST} and diff.row is not None:
-            lasts = with_settings_change(diff.row.spec, diff.row.spec, stored) != diff.row.spec
-            adjust.append(Adjust(diff.row.workload_id, diff.row.version, stored, lasts or UNSET))
-    return Deploy(
-        at_ms=now_ms,
-        actor=context.actor,
-        key=context.key,
-        intent=context.intent(request, secret=any(map(all_env, request.workloads))),
-        app=request.app,
-        submit=tuple(submit),
-        update=tuple(update),
-        stop=tuple(list_ending(cluster, diffs)),
-        dropped=Dropped.PRUNED if any(diff.change is Change.REMOVE for diff in diffs) else UNSET,
-        steer=(*steer, *plan.steer),
-        adjust=(*adjust, *plan.released),
-        source=sources.find_new_source(cluster, request),
-    )
-
-
-def _on_trial(services: Services, asked: Asked, listening: set[str]) -> Asked:
-    """Return a new version with how it is judged; a check that the old one fails too decides nothing."""
-    cluster, spec = services.cluster, asked.spec
-    row, records = cluster.workloads[asked.workload_id], cluster.latest(asked.workload_id).values()
-    was_public, is_public = (bool(one.ports or one.domains) for one in (row.spec, spec))
-    has_listened = asked.workload_id in listening or any(
-        cluster.listening.get(one.assignment_id) for one in records
-    )
-    has_listened |= row.rollout.port_check and row.rollout.active  # the version before a bad one did
-    has_order = spec.together and spec.together.after
-    has_check = spec.together and spec.together.image_health
-    # A daemon is judged on each node, where its image's check runs only if another workload waits for it.
-    is_daemon = spec.mode is Mode.DAEMON
-    return replace(
-        asked,
-        joint=bool(has_order or spec.update.on_failure is OnFailure.REVERT),
-        image_check=is_daemon
-        or (bool(has_check) and all(cause_of(one).kind != CauseKind.CHECK_FAILED for one in records)),
-        # Kubernetes has its readiness probes.
-        port_check=not spec.pod and (has_listened or (is_public and not was_public)),
-    )
-
-
-def _only_scales(diff: Difference, stored: WorkloadSpec) -> bool:
-    change, _, row, _ = diff
-    return (
-        change is Change.SCALE and row is not None and replace(stored, replicas=row.spec.replicas) == row.spec
-    )
-
-
-def steer_of(row: WorkloadRecord, rollout: Rollout, version: int | None = None) -> Steer:
-    """Return the change of a workload's replicas, which the store refuses after another change."""
-    following = replace(rollout, revision=row.rollout.revision + 1)
-    return Steer(row.workload_id, version or row.version, following)
 
 
 # ---- the answer

@@ -8,9 +8,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import asdict, replace
 
+from swarmlet.coordinator.apps.definitions import is_everywhere, keeps_replicas
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.dependencies import awaited_among
-from swarmlet.coordinator.state.instances import list_history, list_members
+from swarmlet.coordinator.state.instances import find_latest, list_history, list_members
 from swarmlet.coordinator.state.names import has_failed, is_over
 from swarmlet.errors import Code, error
 from swarmlet.manifests.shared_volumes import begun_before
@@ -18,13 +18,11 @@ from swarmlet.model.deployment_view import Change
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Phase
-from swarmlet.model.spec import NETWORK_CAPABILITIES, ROOT_CAPABILITIES, ContainerOptions, ImageHealth, Mode
+from swarmlet.model.spec import NETWORK_CAPABILITIES, ROOT_CAPABILITIES, ContainerOptions, Mode
 from swarmlet.model.workload import (
     RestartPolicy,
     WorkloadSpec,
     ends_by_itself,
-    for_node,
-    host_paths,
     is_service,
     set_guard,
 )
@@ -63,7 +61,7 @@ def differences(
     Raises:
         SwarmletError: ``SWL-505``; a name belongs to a workload that is not of this application.
     """
-    changes = [_difference(cluster, app, spec, _find_current(cluster, spec.name)) for spec in specs]
+    changes = [_difference(cluster, app, spec, find_current(cluster, spec)) for spec in specs]
     change = Change.REMOVE if prune else Change.GONE
     changes += (Difference(change, row.spec, row) for row in _list_absent(cluster, app, specs, prune=prune))
     return tuple(changes)
@@ -75,26 +73,14 @@ def _list_absent(
     """Yield the members of an app that a request lacks: those that run, and with ``prune`` the others too."""
     members = list_members(cluster, cluster.apps.find_instance(app))
     services, names = {spec.own_name for spec in specs}, {spec.name for spec in specs}
-    staying = [row.spec for row in members if row.spec.own_name in services]
     for row in members:
         if row.spec.own_name in services or row.spec.name in names:  # a renamed service has an heir
             continue
         if not is_over(cluster, row):
             if prune or not _is_idle(row):
                 yield row
-        elif prune and _may_prune_ended(row, staying):
+        elif prune and not (row.stopping and row.spec.pod):  # a stopped pod was deleted already
             yield row
-
-
-def _may_prune_ended(row: WorkloadRecord, staying: Sequence[WorkloadSpec]) -> bool:
-    """Return whether pruning drops a workload that has ended.
-
-    A stopped pod was deleted already. A job stays while a deployed version waits for it: if this deployment
-    fails, that version comes back and could not start without the job.
-    """
-    if row.stopping and row.spec.pod:
-        return False
-    return not (ends_by_itself(row.spec) and awaited_among([row.spec], by=staying))
 
 
 def list_ending(cluster: ClusterState, diffs: Sequence[Difference]) -> list[str]:
@@ -111,10 +97,15 @@ def _is_idle(row: WorkloadRecord) -> bool:
     return row.spec.together is not None and not row.wanted
 
 
-def _find_current(cluster: ClusterState, name: str) -> WorkloadRecord | None:
-    """Return the workload with a name on nodes: a running one, else the newest."""
-    rows = map(cluster.workloads.__getitem__, cluster.names.named(name))
-    return max(rows, key=lambda row: (not row.stopping, row.created_ms), default=None)
+def find_current(cluster: ClusterState, spec: WorkloadSpec) -> WorkloadRecord | None:
+    """Return the workload whose name on nodes a new one has: a running one, else that of its service."""
+    rows = [*map(cluster.workloads.__getitem__, cluster.names.named(spec.name))]
+    if running := next((row for row in rows if not is_over(cluster, row)), None):
+        return running
+    if not spec.app:
+        return max(rows, key=lambda row: (not row.stopping, row.created_ms), default=None)
+    latest = find_latest(cluster, cluster.apps.find_instance(spec.app), spec.own_name)
+    return latest if latest and latest.spec.name == spec.name else None
 
 
 def _difference(
@@ -140,6 +131,16 @@ def _difference(
     return difference
 
 
+def is_same_work(cluster: ClusterState, run: WorkloadRecord, spec: WorkloadSpec) -> bool:
+    """Return whether a job would do what an earlier run has done, whichever services own its volumes."""
+    before = cluster.whole_spec(run.workload_id)
+    owners = {volume.name: volume.of for volume in spec.volumes}
+    volumes = tuple(replace(volume, of=owners.get(volume.name, volume.of)) for volume in before.volumes)
+    before = replace(before, name=spec.name, volumes=volumes)
+    after = _keep_reduced(before, _ordered_as(before, begun_before(before, spec)))
+    return keeps_replicas(before, after) and run.wanted == spec.replicas
+
+
 def _ordered_as(before: WorkloadSpec, after: WorkloadSpec) -> WorkloadSpec:
     """Return a new version with the lists of the old one, where only their meaningless order differs."""
     lists = ((name, getattr(before, name), getattr(after, name)) for name in _UNORDERED)
@@ -160,7 +161,7 @@ def _keep_reduced(before: WorkloadSpec, after: WorkloadSpec) -> WorkloadSpec:
     drops_alike = held.isdisjoint({*old.cap_drop} ^ {*new.cap_drop})
     is_alike = replace(new, cap_drop=old.cap_drop, no_new_privileges=old.no_new_privileges) == old
     kept = replace(after, container=before.container, privileges=before.privileges)
-    return kept if drops_alike and is_alike and _keeps_running(before, kept) else after
+    return kept if drops_alike and is_alike and keeps_replicas(before, kept) else after
 
 
 def _change(row: WorkloadRecord, before: WorkloadSpec, spec: WorkloadSpec, *, over: bool) -> Difference:
@@ -170,7 +171,7 @@ def _change(row: WorkloadRecord, before: WorkloadSpec, spec: WorkloadSpec, *, ov
     if spec.mode is not Mode.DAEMON and row.wanted != spec.replicas:
         counts = f"replicas {row.wanted} to {spec.replicas}"
     detail = ", ".join(filter(None, (*differs, counts)))
-    goes_on = _keeps_running(before, spec)
+    goes_on = keeps_replicas(before, spec)
     if goes_on and (differs or not counts) and row.rollout.phase is Phase.PAUSED and not over:
         notice = "the paused update starts over"
         return Difference(Change.UPDATE, spec, row, ", ".join(filter(None, (detail, notice))))
@@ -182,27 +183,9 @@ def _change(row: WorkloadRecord, before: WorkloadSpec, spec: WorkloadSpec, *, ov
         return Difference(Change.ADJUST, spec, row, detail)
     if over and not (is_service(before) and is_service(spec) and before.restart is not RestartPolicy.ALWAYS):
         return Difference(Change.CREATE, spec, None, f"{detail}; runs again")
-    if ends_by_itself(before) or ends_by_itself(spec) or _is_everywhere(before) is not _is_everywhere(spec):
+    if ends_by_itself(before) or ends_by_itself(spec) or is_everywhere(before) is not is_everywhere(spec):
         return Difference(Change.REPLACE, spec, row, detail)
     return Difference(Change.SCALE if goes_on else Change.UPDATE, spec, row, detail)
-
-
-def _keeps_running(before: WorkloadSpec, after: WorkloadSpec) -> bool:
-    """Return whether replicas may go on: their nodes get the same specification, except for the count."""
-    same = for_node(replace(before, replicas=after.replicas)) == for_node(after)
-    alike = ends_by_itself(before) is ends_by_itself(after)
-    alike = alike and _check_times(before) == _check_times(after)
-    paths = host_paths(after)
-    alike = alike and all(paths.get(name, path) == path for name, path in host_paths(before).items())
-    return same and alike and _is_everywhere(before) is _is_everywhere(after)
-
-
-def _check_times(spec: WorkloadSpec) -> ImageHealth:
-    return (spec.together and spec.together.image_health) or ImageHealth()
-
-
-def _is_everywhere(spec: WorkloadSpec) -> bool:
-    return spec.mode is Mode.DAEMON
 
 
 def changed_fields(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[str]:

@@ -17,7 +17,7 @@ from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import is_renamed, list_history
 from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.store import pasted_files, revisions
+from swarmlet.coordinator.store import pasted_files, version_history
 from swarmlet.coordinator.store.work_commands import KeepPastedFile
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.pasted_file import LONGEST_KEPT, FileSource, FileView, KeptFile
@@ -185,7 +185,7 @@ def _marks(cluster: ClusterState, rows: list[WorkloadRecord]) -> dict[str, str]:
 
 async def _versions(context: Context, row: WorkloadRecord, until_ms: int) -> list[str]:
     """Return the marks of the stored versions that a workload had until some time, the newest first."""
-    stored = await context.reader.read(revisions.of_workload, row.workload_id)
+    stored = await context.reader.read(version_history.of_workload, row.workload_id)
     records = [one.record for one in reversed(stored) if one.at_ms <= until_ms]
     return [mark_of(whole_spec(context.services.keys, record)) for record in records]
 

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy, folder_copies
+from swarmlet.coordinator.control.deployments.plans import Occasion, Plan
 from swarmlet.coordinator.control.transfers import record, start_job
 from swarmlet.coordinator.state.names import oldest_first
 from swarmlet.coordinator.transfers.jobs import Job
@@ -34,7 +35,7 @@ async def begin(context: Context, request: DeployRequest) -> TransferList:
     return start_job(context, f"the copy of the data of {request.app}", names, work)
 
 
-async def _switch(context: Context, plan: deploy.Plan, job: Job) -> None:
+async def _switch(context: Context, plan: Plan, job: Job) -> None:
     """Copy and deploy while nothing of the app runs. After a failure it goes on with its volumes."""
     steps, cluster, request = context.services.transfers.steps, context.services.cluster, plan.request
     rows = oldest_first(cluster, request.app)
@@ -50,9 +51,7 @@ async def _switch(context: Context, plan: deploy.Plan, job: Job) -> None:
             job.warn(*(Tolerated.INEXACT_RESTORE.note(f"the copy lacks {loss}") for loss in copied.losses))
             for copy in copies:
                 job.note(f"copied the volume {copy.volume} into {copy.host_path} on {node}")
-        view = await deploy.deploy(context, replace(request, found=tuple(plan.found)))
-        await steps.repeat_awaited(change.workload_id for change in view.items if change.workload_id)
-        await steps.begin_waiting(row.workload_id for row in rows if row.workload_id in cluster.workloads)
+        view = await deploy.deploy(context, replace(request, found=tuple(plan.found)), Occasion(is_held=True))
     job.warn(*view.warnings)
     job.view = replace(job.view, changes=view.items)
     job.report("the app now uses the host folders")

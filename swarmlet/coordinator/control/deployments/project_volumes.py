@@ -42,7 +42,10 @@ def heirs(cluster: ClusterState, specs: Sequence[WorkloadSpec], volumes: Collect
         # One with volumes under its present name would lose those.
         able = [user for user in users if user.own_name not in names and not _owns_any(cluster, user.name)]
         if able and owner.name not in taken:
-            heir = min(able, key=lambda user: any(_running(cluster, user.name)))
+            # A service that is new in the file is the likeliest to be the renamed owner.
+            heir = min(
+                able, key=lambda user: (any(_running(cluster, user.name)), any(_named(cluster, user.name)))
+            )
             names[heir.own_name] = owner.name
             taken.add(owner.name)
     return names

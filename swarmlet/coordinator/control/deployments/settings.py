@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.differences import Difference, changed_fields
+from swarmlet.coordinator.control.deployments.plans import Occasion, Plan
 from swarmlet.coordinator.control.deployments.stored_requests import deployed, stored_request
 from swarmlet.errors import invalid_request
 from swarmlet.model.deployment_view import Change, DeploymentView
@@ -48,6 +49,7 @@ async def _deploy(
             raise invalid_request(f"{row.spec.own_name} is stopped", f"start {name}, and then try again")
         change = Change.UNCHANGED if after == before else Change.ADJUST
         diffs.append(Difference(change, after, row, ", ".join(changed_fields(before, after))))
-    plan = plan._replace(request=replace(plan.request, dry_run=request.dry_run), diffs=diffs)
+    request = replace(plan.request, dry_run=request.dry_run)
+    plan = Plan(request, diffs, plan.ids, plan.found, plan.warnings, occasion=Occasion(stored={}))
     await deploy.enact(context, plan)
     return await deploy.view_of(context, plan)

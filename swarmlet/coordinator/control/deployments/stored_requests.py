@@ -14,6 +14,8 @@ from swarmlet.model.apps import newest
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.redeploy_request import deployment_of
 from swarmlet.model.requests import DeployRequest
+from swarmlet.model.spec import Mode
+from swarmlet.model.workload import WorkloadSpec
 
 
 def deployed(cluster: ClusterState, request: DeployRequest) -> dict[str, WorkloadRecord]:
@@ -34,6 +36,16 @@ def stored_request(
     cluster: ClusterState, rows: Sequence[WorkloadRecord], names: Collection[str]
 ) -> DeployRequest:
     """Return the request for the workloads with these own names; the other ``rows`` stay as they are."""
-    specs = [replace(cluster.whole_spec(row.workload_id), replicas=max(1, row.wanted)) for row in rows]
-    idle = tuple(row.spec.own_name for row in rows if row.spec.own_name not in names or row.is_scaled_to_zero)
-    return unified(replace(deployment_of(specs), idle=idle or UNSET), rows)
+    return request_for(
+        [replace(cluster.whole_spec(row.workload_id), replicas=row.wanted) for row in rows], names, rows
+    )
+
+
+def request_for(
+    specs: Sequence[WorkloadSpec], names: Collection[str], rows: Sequence[WorkloadRecord]
+) -> DeployRequest:
+    """Return the request for the ``specs`` with these own names; ``rows`` have today's backup schedule."""
+    unwanted = {spec.own_name for spec in specs if not spec.replicas and spec.mode is not Mode.DAEMON}
+    idle = tuple(spec.own_name for spec in specs if spec.own_name not in names or spec.own_name in unwanted)
+    request = deployment_of([replace(spec, replicas=max(1, spec.replicas)) for spec in specs])
+    return unified(replace(request, idle=idle or UNSET), rows)

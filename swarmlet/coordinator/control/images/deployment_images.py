@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
 from typing import Final
 
+from swarmlet.coordinator.apps.definitions import may_pull
 from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.control.images import pull_rules
@@ -13,6 +14,7 @@ from swarmlet.coordinator.control.images.image_survey import Outcome, PullTask, 
 from swarmlet.coordinator.scheduling.colocation import best_node
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.job_results import find_done
 from swarmlet.coordinator.store.work_commands import Adjust, Deploy
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.deployment_view import Change, FetchLine
@@ -43,8 +45,9 @@ def errands_of(
         if change in {Change.GONE, Change.REMOVE} or spec.image is None:
             continue
         for image in all_images(spec):
-            if (pull and pull_rules.may_pull(image)) or pull_rules.is_stale(image, now_ms):
-                yield errand_for(cluster, image, row, seat)
+            if (pull and may_pull(image)) or pull_rules.is_stale(image, now_ms):
+                instance = cluster.apps.instances.get(cluster.apps.find_instance(spec.app))
+                yield errand_for(cluster, image, row or find_done(cluster, instance, spec.own_name), seat)
             elif change in NEW and spec.together and seat is not None:
                 yield PullTask(image, {seat.node_uid: ""})
             elif change in NEW and spec.proxy:

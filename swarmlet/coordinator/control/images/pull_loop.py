@@ -18,8 +18,10 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.deployments.dependents import with_dependents
-from swarmlet.coordinator.control.deployments.deploy import Plan, enact
+from swarmlet.coordinator.control.deployments.deploy import enact
 from swarmlet.coordinator.control.deployments.differences import differences
+from swarmlet.coordinator.control.deployments.job_runs import decide_jobs
+from swarmlet.coordinator.control.deployments.plans import Occasion, Plan
 from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.images.deployment_images import NEW, errand_for, note
 from swarmlet.coordinator.control.images.image_survey import Outcome, Survey
@@ -141,10 +143,12 @@ class PullLoop:
         diffs = [diff for diff in differences(cluster, app, changed, prune=False) if diff.change in NEW]
         if diffs:
             logger.info("pulled new images", extra={"workloads": ", ".join(diff.spec.name for diff in diffs)})
-            diffs = with_dependents(cluster, app, diffs)
+            jobs = decide_jobs(cluster, app, diffs, Occasion())
+            diffs = with_dependents(cluster, app, jobs.diffs)
             found = [outcome.finding for outcome in outcomes if outcome.finding]
             ids = {diff.spec.name: secrets.token_hex(8) for diff in diffs}
-            await enact(context, Plan(DeployRequest(workloads=(), app=app), diffs, ids, found))
+            request = DeployRequest(workloads=(), app=app)
+            await enact(context, Plan(request, diffs, ids, found, inherited=frozenset(jobs.inherited)))
 
     def _report(self, row: WorkloadRecord, trouble: str) -> None:
         """Add a failed pull to the events, unless it repeats the failure of the same time of the schedule."""

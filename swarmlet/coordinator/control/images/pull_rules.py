@@ -14,8 +14,11 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.definitions import has_tag, may_pull
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import list_latest
 from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.rendering import find_pulls
 from swarmlet.model.membership import NodeState
 from swarmlet.model.oci import short_name, untagged
 from swarmlet.model.pulls import Finding, Pulled
@@ -34,16 +37,6 @@ NOTHING_TO_PULL: Final = (
 #: The earlier versions of a workload whose images a node may still have, and the images of one request.
 _EARLIER: Final = 10
 _MOST_REMOVED: Final = 100
-
-
-def has_tag(spec: WorkloadSpec) -> bool:
-    """Return whether a registry decides which image a workload's name of an image means."""
-    return spec.image is not None and spec.pushed is None and "@" not in spec.image
-
-
-def may_pull(spec: WorkloadSpec) -> bool:
-    """Return whether the registry may be asked anew for the image of a workload."""
-    return has_tag(spec) and spec.pull != "never"
 
 
 def is_stale(spec: WorkloadSpec, now_ms: int) -> bool:
@@ -76,13 +69,13 @@ def carried(
         specs: The workloads, as they are deployed now.
         every: The new schedule with its time zone, empty for none; ``None`` keeps the schedule.
     """
-    rows = newest(map(cluster.workloads.__getitem__, cluster.names.of_app(app)))
-    earlier = {name: latest_spec(cluster, row) for name, row in rows.items()}
-    others = (earlier[name].pulled for name, row in rows.items() if app and not row.stopping)
-    shared = next((pulled for pulled in others if pulled and pulled.every), Pulled())
+    alone = newest(map(cluster.workloads.__getitem__, () if app else cluster.names.of_app("")))
+    rows = (*list_latest(cluster, cluster.apps.find_instance(app)), *alone.values())
+    earlier = {row.spec.own_name: latest_spec(cluster, row) for row in rows}
+    every = find_pulls(cluster, cluster.apps.find_instance(app)) if every is None and app else every
     for spec in specs:
-        before = earlier.get(spec.name)
-        pulled = shared if before is None else before.pulled or Pulled()
+        before = earlier.get(spec.own_name)
+        pulled = (before and before.pulled) or Pulled()
         steps = {name: pulled.steps[name] for name in _tagged_steps(spec) if before and name in pulled.steps}
         if before is None or before.image != spec.image:
             pulled = Pulled(checked_ms=pulled.checked_ms, every=pulled.every, timezone=pulled.timezone)

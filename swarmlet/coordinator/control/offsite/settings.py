@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control import secrets, volumes
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import app_lifecycle, deploy
+from swarmlet.coordinator.control.deployments.store_command import steer_of
 from swarmlet.coordinator.control.offsite.timing import is_running, last_run
 from swarmlet.coordinator.control.workloads import submissions
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
@@ -86,7 +87,7 @@ async def turn_on(context: Context, request: OffsiteRequest) -> OffsiteView:
     )
     row = copier_of(cluster)
     if row and (loss_of(cluster, row, 0) or home_of(cluster, row, 0) not in (None, node)):  # only a cache
-        steer = deploy.steer_of(row, replace(row.rollout, left=volumes.left(cluster, row, [0])))
+        steer = steer_of(row, replace(row.rollout, left=volumes.left(cluster, row, [0])))
         await context.writer.apply(SteerWorkload(at_ms=context.now_ms(), actor=context.actor, steer=steer))
     return await status(context)
 

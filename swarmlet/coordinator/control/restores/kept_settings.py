@@ -1,4 +1,4 @@
-"""Lets an app keep its domains and its backup schedule through a restore: neither belongs to a version.
+"""Lets an app keep its domains and its schedules of backups and pulls through a restore.
 
 The schedule of the backup could turn backups off or delete some, and its domains could reopen a removed name.
 """
@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterable, Iterator, Mapping
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.context import Context
@@ -29,6 +30,8 @@ async def checked(context: Context, request: DeployRequest) -> tuple[DeployReque
     now = {name: row.spec for name, row in rows.items()}
     request = replace(request, workloads=tuple(_with_schedule(one, now) for one in request.workloads))
     request = backup_schedules.unified(request, rows.values())
+    if rows and request.app:  # the deployment gives its workloads the app's schedule
+        request = replace(request, every=UNSET, timezone=UNSET)
     whole = replace(
         request,
         workloads=tuple(with_current_domains(one, now.get(one.name, one)) for one in request.workloads),

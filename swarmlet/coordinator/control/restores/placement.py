@@ -2,27 +2,33 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from functools import partial
 from typing import NamedTuple
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.records import Aim, Instance, Purpose
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy, host_changes
 from swarmlet.coordinator.control.deployments.applications import pool_of, seat_for
+from swarmlet.coordinator.control.deployments.plans import Occasion
 from swarmlet.coordinator.control.deployments.stored_requests import stored_request
 from swarmlet.coordinator.control.images import pull_rules
-from swarmlet.coordinator.control.restores import kept_settings, new_pins
+from swarmlet.coordinator.control.restores import kept_settings
 from swarmlet.coordinator.control.transfers import record, start_job
 from swarmlet.coordinator.nodes.image_requests import fetch_image
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.instances import list_members
+from swarmlet.coordinator.state.job_results import Outcome, locate_result
+from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.store.formats import APPS_FORMAT
 from swarmlet.coordinator.transfers import pins, restore_plans
 from swarmlet.coordinator.transfers.application_lookup import application_of
+from swarmlet.coordinator.transfers.job_reruns import BackedUpJobs, Reruns, find_reruns_of_restore
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
@@ -37,8 +43,10 @@ from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.names import to_node_name
 from swarmlet.model.pulls import Finding
 from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.requests import DeployRequest
+from swarmlet.model.volumes import Key
 from swarmlet.model.warning_classes import Harmless, Tolerated
-from swarmlet.model.workload import WorkloadSpec, pinned_image
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself, pinned_image
 
 #: The replicas of a restore, by the uids of their nodes.
 Places = dict[str, list[Owner]]
@@ -66,6 +74,7 @@ class Restore(NamedTuple):
         owners: The replica for each of its trees.
         notes: The pins that change.
         idle: The own names of the workloads that it places like the others, but does not start.
+        jobs: The jobs of the backup; other pins may replace the deployment in its request.
     """
 
     context: Context
@@ -74,23 +83,27 @@ class Restore(NamedTuple):
     owners: dict[str, Owner]
     notes: tuple[str, ...]
     idle: tuple[str, ...]
+    jobs: BackedUpJobs
 
     @classmethod
     async def checked(
         cls, context: Context, request: RestoreRequest, claim: Callable[[Iterable[str]], None]
     ) -> Restore:
         """Return a restore, or raise its refusal; ``claim`` refuses workloads that another job copies."""
+        await context.services.state_writer.require_format(APPS_FORMAT)  # before any volume is replaced
         were_idle = request.deployment.idle or ()
         deployment, specs = await kept_settings.checked(context, replace(request.deployment, idle=UNSET))
         cluster, request = context.services.cluster, replace(request, deployment=deployment)
         if not specs:
             raise invalid_request("the backup contains no workload", "restore another backup")
         owners = restore_plans.owners_of(cluster, specs, request.trees)
+        restore_plans.refuse_renamed(cluster, deployment.app, owners if request.only else ())
         claim(spec.name for spec in specs)
         if not request.replace:
             restore_plans.refuse_present(cluster, pool_of(cluster), specs, owners, only=request.only)
         idle = tuple(sorted(restore_plans.staying_idle(cluster, specs, were_idle)))
-        return await cls(context, request, specs, owners, (), idle).with_pins()
+        jobs = BackedUpJobs(request.done or {}, deployment.found or ())
+        return await cls(context, request, specs, owners, (), idle, jobs).with_pins()
 
     async def with_pins(self) -> Restore:
         """Return this restore without the pins that would keep a workload from its data."""
@@ -126,9 +139,45 @@ class Restore(NamedTuple):
         """The name under which nodes receive the volumes."""
         return to_node_name(f"restore-{self.name}") or ""
 
+    @property
+    def kept_instance(self) -> Instance | None:
+        """The instance whose services keep their versions, because only some volumes are restored."""
+        cluster = self.context.services.cluster
+        rows = _current_rows(cluster, self.specs) if self.request.only else []
+        return cluster.apps.instances.get(rows[0].instance) if rows else None
+
+    @property
+    def done(self) -> Collection[str]:
+        """The jobs that have succeeded on the data of the backup."""
+        if self.request.done is UNSET:
+            return {spec.own_name for spec in self.specs if ends_by_itself(spec)}
+        return self.request.done.keys()
+
+    @property
+    def _keys(self) -> set[Key]:
+        return {(one.workload, one.replica, tree.rpartition("/")[2]) for tree, one in self.owners.items()}
+
+    def find_reruns(self, instance: Instance) -> Reruns:
+        """Return what becomes of the jobs of an instance that keeps its versions."""
+        return find_reruns_of_restore(self.context.services.cluster, instance, self._keys, self.jobs)
+
+    def _foresee_jobs(self) -> Sequence[WorkloadSpec]:
+        """Return the jobs that will run."""
+        if instance := self.kept_instance:
+            return self.find_reruns(instance).running
+        cluster, done = self.context.services.cluster, self.done
+        jobs = (one for one in self.specs if ends_by_itself(one) or one.own_name in done)
+        return [
+            job
+            for job in jobs
+            if job.own_name not in self.idle
+            if job.own_name not in done
+            or locate_result(cluster, self.specs, job, self._keys) is not Outcome.STORED
+        ]
+
     def plan(self) -> RestorePlan:
         """Choose the node for each tree."""
-        context, request, specs, owners, notes, idle = self
+        context, request, specs, owners, notes, idle, _ = self
         cluster = context.services.cluster
         nodes = restore_plans.nodes_for(cluster, pool_of(cluster), specs, owners, self._wanted)
         if request.only:
@@ -137,11 +186,10 @@ class Restore(NamedTuple):
         return RestorePlan(
             name=self.transfer,
             nodes={tree: node.name for tree, node in nodes.items()},
-            notes=notes,
+            notes=(*notes, *restore_plans.describe_reruns(self._foresee_jobs())),
             warnings=(
                 *host_changes.restore_warnings(cluster, request.deployment.app, running or specs),
                 *kept_settings.domain_warnings(cluster, running or specs),
-                *restore_plans.repeat_warnings([one for one in running or specs if one.own_name not in idle]),
                 *restore_plans.idle_warnings(idle),
             ),
         )
@@ -167,7 +215,7 @@ def _current_rows(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> list[
 
 async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], None], job: Job) -> None:
     """Exchange the volumes and deploy, while nothing runs: no other version may see the restored data."""
-    context, request, specs, _, changed_pins, idle = checked
+    context, request, specs, _, changed_pins, idle, _ = checked
     steps, cluster = context.services.transfers.steps, context.services.cluster
     is_kept = request.only and bool(_current_rows(cluster, specs)) and not changed_pins
     found = () if is_kept else await _fetch_images(context, request, specs, places, job)
@@ -206,10 +254,9 @@ async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], No
                 )
             else:
                 deployment = replace(request.deployment, found=found, idle=request.deployment.idle or idle)
-                items = (await deploy.deploy(context, deployment)).items
-            await steps.repeat_awaited(change.workload_id for change in items if change.workload_id)
-            await steps.begin_waiting(() if request.only else (row.workload_id for row in rows))
-            await new_pins.make_final(context, items)
+                items = await _deploy(checked, deployment, is_whole=not (request.only and rows))
+            if rows and (instance := checked.kept_instance):
+                items = await _with_reruns(checked, instance, items)
     except SwarmletError as failure:
         if not restored:
             raise
@@ -220,6 +267,37 @@ async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], No
     changes = (replace(change, version=versions.get(change.workload_id, 0)) for change in items)
     job.view = replace(job.view, changes=tuple(changes))
     job.report("the volumes are restored")
+
+
+async def _deploy(checked: Restore, deployment: DeployRequest, *, is_whole: bool) -> tuple[ChangeView, ...]:
+    """Deploy the versions of a backup; unless it ``is_whole``, the present ones with other pins."""
+    cluster, request = checked.context.services.cluster, checked.request
+    members = list_members(cluster, cluster.apps.find_instance(deployment.app))
+    # Services that came later have not run on this data. Pods belong to their objects.
+    prunes = is_whole and request.replace and not request.only and not any(row.spec.pod for row in members)
+    occasion = Occasion(Aim(Purpose.RESTORE), done=checked.done if is_whole else None, is_held=is_whole)
+    return (await deploy.deploy(checked.context, replace(deployment, prune=prunes), occasion)).items
+
+
+async def _with_reruns(
+    checked: Restore, instance: Instance, items: Sequence[ChangeView]
+) -> tuple[ChangeView, ...]:
+    """Start the jobs that some restored volumes lack, and return the changes with these."""
+    steps, cluster = checked.context.services.transfers.steps, checked.context.services.cluster
+    ids = await steps.run_jobs(instance, checked.find_reruns(instance), is_restore=True)
+    new = (
+        ChangeView(
+            name=shown_name(cluster, row.spec),
+            change=Change.UNCHANGED if row.rollout.inherited else Change.CREATE,
+            workload_id=row.workload_id,
+        )
+        for row in map(cluster.workloads.__getitem__, ids)
+    )
+    # A run that is not repeated counts no more than it did before.
+    others = (
+        one for one in items if (row := cluster.workloads.get(one.workload_id)) and not is_over(cluster, row)
+    )
+    return (*others, *new)
 
 
 async def _installed(steps: Steps, node_uid: str, install: InstallTarget, job: Job) -> tuple[str, ...]:

@@ -9,12 +9,14 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.records import Aim, Purpose
 from swarmlet.coordinator.control import lookup, transfers
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.applications import pool_of
+from swarmlet.coordinator.control.deployments.plans import Occasion
 from swarmlet.coordinator.control.deployments.stored_requests import stored_request
-from swarmlet.coordinator.control.restores import from_backups, new_pins
+from swarmlet.coordinator.control.restores import from_backups
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.backup_folders import scheduled_folders
 from swarmlet.coordinator.store import backup_records
@@ -212,9 +214,7 @@ class _Recovery:
             request = pins.pinned(
                 stored_request(cluster, step.app.application.workloads, nodes.keys()), nodes
             )
-            changes = (await deploy.deploy(context, request)).items
-            await new_pins.make_final(context, changes)
-            return changes
+            return (await deploy.deploy(context, request, Occasion(Aim(Purpose.RESTORE)))).items
         options = RestoreOptions(to=step.view.to, replace=True, only=step.only)
         async with from_backups.opened(context, step.found.lender, step.found.target, job) as source:
             await from_backups.run(context, source, options, job, guard)

@@ -4,19 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.records import Aim
 from swarmlet.coordinator.control import lookup, volumes
 from swarmlet.coordinator.control.access.name_checks import refuse_in_place
 from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.control.deployments.deploy import TRIES, steer_of
+from swarmlet.coordinator.control.deployments.deploy import TRIES
 from swarmlet.coordinator.control.deployments.domain_claims import (
     refuse_dashboards,
     refuse_regained,
     refuse_taken,
 )
 from swarmlet.coordinator.control.deployments.host_changes import refuse_going_back
+from swarmlet.coordinator.control.deployments.store_command import steer_of, with_unproven
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads.status import show_workload
 from swarmlet.coordinator.control.workloads.submissions import run_again
@@ -130,10 +133,19 @@ async def restart(context: Context, ref: str, replicas: int | None = None) -> Wo
     )
 
 
-async def exchange(
-    context: Context, row: WorkloadRecord, spec: WorkloadSpec, env: ClosedEnv | None, intent: str = ""
+async def exchange(  # noqa: PLR0913 - the version, and why it comes
+    context: Context,
+    row: WorkloadRecord,
+    spec: WorkloadSpec,
+    env: ClosedEnv | None,
+    intent: str = "",
+    *,
+    is_redefined: bool = False,
 ) -> WorkloadView:
-    """Give a workload a stored specification as its next version, whatever its window says."""
+    """Give a workload a stored specification as its next version, whatever its window says.
+
+    One that ``is_redefined`` by that makes a revision of its app.
+    """
     latest, next_version = context.services.cluster.latest(row.workload_id), row.rollout.next
     if row.spec.keeps_volumes and any(record.version == next_version for record in latest.values()):
         raise invalid_request(
@@ -147,6 +159,8 @@ async def exchange(
         Asked(other.workload_id, replace(other.spec, replicas=other.wanted), other.env, at_once=True)
         for other, _ in (application.restarted_with([row.spec.name]) if application else ())
     )
+    cluster = context.services.cluster
+    instance = cluster.apps.instances.get(row.instance) if is_redefined and cluster.keeps_apps else None
     await context.writer.apply(
         Deploy(
             at_ms=context.services.clock.wall_ms(),
@@ -155,6 +169,7 @@ async def exchange(
             intent=intent,
             app=row.spec.app,
             update=(Asked(row.workload_id, spec, env, at_once=True), *dependents),
+            aim=with_unproven(cluster, instance, Aim(defines=(row.spec.own_name,))) if instance else UNSET,
         )
     )
     return show_workload(context, context.services.cluster.workloads[row.workload_id])

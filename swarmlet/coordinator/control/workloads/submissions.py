@@ -11,12 +11,12 @@ from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import domain_claims
 from swarmlet.coordinator.control.deployments.host_changes import refuse_other_kind
-from swarmlet.coordinator.control.deployments.stored_specs import Sealer
 from swarmlet.coordinator.control.images.pushed import with_image
 from swarmlet.coordinator.control.secrets import refuse_unset, with_secrets
 from swarmlet.coordinator.control.workloads.status import show_workload
 from swarmlet.coordinator.host import time_zones
 from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.state.stored_specs import Sealer
 from swarmlet.coordinator.state.volume_owners import refuse_name_of_app
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.work_commands import RetryTasks, StopWorkload, SubmitWorkload

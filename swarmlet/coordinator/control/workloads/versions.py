@@ -2,29 +2,21 @@
 
 from __future__ import annotations
 
-import contextlib
-
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control import lookup
-from swarmlet.coordinator.control.access.name_checks import permitted
 from swarmlet.coordinator.control.access.roles import name_of
-from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import old_pins
 from swarmlet.coordinator.control.deployments.differences import Difference, changed_fields
 from swarmlet.coordinator.control.deployments.host_changes import refuse_going_back
-from swarmlet.coordinator.control.secrets import with_secrets
+from swarmlet.coordinator.control.deployments.rollbacks import find_earlier, roll_back_service
 from swarmlet.coordinator.control.workloads import scaling
-from swarmlet.coordinator.control.workloads.submissions import lost_image
-from swarmlet.coordinator.sealing.environment import close, opened, whole_spec
-from swarmlet.coordinator.state.names import shown_name
-from swarmlet.coordinator.store import revisions
-from swarmlet.coordinator.store.revisions import Revision
-from swarmlet.coordinator.store.work_commands import History
-from swarmlet.errors import Code, SwarmletError, invalid_request
+from swarmlet.coordinator.control.workloads.kept_versions import find_runnable, list_kept
+from swarmlet.coordinator.control.workloads.status import show_workload
+from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.model.deployment_view import Change
-from swarmlet.model.records import VersionRecord, WorkloadRecord
+from swarmlet.model.requests import SteerRequest, UpdateAction
 from swarmlet.model.versions import RollbackRequest, VersionList, VersionView
 from swarmlet.model.views import WorkloadView
 from swarmlet.model.workload import with_current_domains, with_schedule_of
@@ -34,7 +26,7 @@ async def listing(context: Context, ref: str) -> VersionList:
     """List the last versions of a workload, each with what it changed; no value of a variable is shown."""
     row = lookup.workload(context, ref)
     views, before = list[VersionView](), None
-    for record, at_ms, actor, failure, failed_ms in await _kept(context, row):
+    for record, at_ms, actor, failure, failed_ms in await list_kept(context, row):
         spec = whole_spec(context.services.keys, record)
         views.append(
             VersionView(
@@ -59,53 +51,24 @@ async def roll_back(context: Context, ref: str, request: RollbackRequest) -> Wor
         SwarmletError: ``SWL-608``: the version, its files or its pushed image are no longer kept.
     """
     row, services = scaling.changeable(context, ref, "rolled back"), context.services
-    record = await _runnable(context, row, request.version)
+    record = await find_runnable(context, row, request.version)
     spec = with_schedule_of(replace(record.spec, replicas=row.wanted), row.spec)
     spec = old_pins.corrected(services.cluster, with_current_domains(spec, row.spec), row)
     services.publishing.refuse_taken([spec])
     refuse_going_back(row.spec, spec)
     old_pins.refuse(services.cluster, [Difference(Change.UPDATE, spec, row)])
-    return await scaling.exchange(context, row, spec, record.env, context.intent(request))
+    return await scaling.exchange(context, row, spec, record.env, context.intent(request), is_redefined=True)
 
 
-async def history_for(context: Context, stopped: WorkloadRecord, workload_id: str) -> History:
-    """Return the versions of a stopped workload for the new one that starts it again."""
-    keys = context.services.keys
-    envs = {
-        record.version: record.env and close(keys, workload_id, opened(keys, record.workload_id, record.env))
-        for record, *_ in await _kept(context, stopped)
-    }
-    previous = None
-    if number := stopped.rollout.good or stopped.rollout.previous:
-        with contextlib.suppress(SwarmletError):  # rollback --to  says why it cannot run any more
-            spec = (await _runnable(context, stopped, number)).spec
-            previous = VersionRecord(workload_id, number, spec, envs[number])
-    return History(stopped.workload_id, tuple(envs.items()), previous)
-
-
-async def _runnable(context: Context, row: WorkloadRecord, number: int) -> VersionRecord:
-    """Return a stored version with today's secrets; raise as :func:`roll_back`."""
-    name = shown_name(context.services.cluster, row.spec)
-    subject, hint = f"version {number} of {name}", "deploy that version again from its files"
-    kept = {revision.record.version: revision.record for revision in await _kept(context, row)}
-    if number not in kept:
-        raise invalid_request(f"{subject} is not in the update history", f"stratoswarm update history {name}")
-    record = kept[number]
-    await permitted(context, [whole_spec(context.services.keys, record)], is_repeated=True)
-    if obstacle := await lost_image(context, record.spec):
-        raise invalid_request(f"{subject} {obstacle}", hint)
-    try:
-        await refuse_missing(context, [record.spec])
-    except SwarmletError as refusal:
-        if refusal.code != Code.REQUEST_REFUSED:
-            raise
-        raise invalid_request(f"the files of {subject} are no longer kept", hint) from None
-    return replace(record, spec=await with_secrets(context.reader, record.spec))
-
-
-async def _kept(context: Context, row: WorkloadRecord) -> list[Revision]:
-    """Return the stored versions, the oldest first; a workload that was never updated has its own."""
-    stored = await context.reader.read(revisions.of_workload, row.workload_id)
-    current = Revision.of_current(row)
-    has_current = any(revision.record.version == row.version for revision in stored)
-    return sorted([*stored, *([] if has_current else [current])], key=lambda one: one.record.version)
+async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadView:
+    """Pause, resume or revert an update. A service of an app goes back to its definition before."""
+    row = scaling.changeable(context, ref, "updated")
+    is_settled = row.rollout.good is None and row.rollout.next is None and not row.spec.pod
+    if (
+        action is UpdateAction.REVERT
+        and is_settled
+        and (earlier := find_earlier(context.services.cluster, row))
+    ):
+        intent = context.intent(SteerRequest(action=action))
+        return show_workload(context, await roll_back_service(context, row, earlier, intent))
+    return await scaling.steer(context, ref, action)

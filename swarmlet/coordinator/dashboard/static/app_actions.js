@@ -41,7 +41,7 @@ async function removeObjects(app, mayRemove) {
 
 /** @param {App} app @param {boolean} isUnrestricted */
 async function stop(app, isUnrestricted) {
-  for (const one of app.workloads.filter(isActive).reverse()) await ask("POST", `${pathOf(one)}/stop`, {});
+  await ask("POST", app.single ? `${pathOf(app.workloads[0])}/stop` : `/v1/applications/${part(app.name)}/stop`, {});
   await removeObjects(app, isUnrestricted);
 }
 

@@ -8,106 +8,97 @@ import { recordedMs, spoken, useEvents } from "./durations.js";
 import { Icon } from "./icon.js";
 import { Rollout } from "./rollout.js";
 
-const ROLLBACK_MS = 2000;
-
-/** @typedef {{ workload: Workload, version: Version }} Part */
-
-/**
- * Returns the deployments, the newest first. The versions of one deployment have the same time; a rollback makes
- * them one after the other.
- * @param {Part[]} parts
- */
-function deploymentsOf(parts) {
-  const times = [...new Set(parts.map(({ version }) => version.at_ms || 0))].sort((a, b) => b - a);
-  /** @type {{ at: number, parts: Part[] }[]} */
-  const deployments = [];
-  for (const at of times) {
-    const own = parts.filter(({ version }) => (version.at_ms || 0) === at);
-    const later = deployments.at(-1);
-    const belongs = own.every(({ workload, version }) => version.version > 1 && later?.parts.every((one) => one.workload !== workload && one.version.by === version.by));
-    if (later && belongs && later.at - at < ROLLBACK_MS) later.parts.unshift(...own);
-    else deployments.push({ at, parts: own });
-  }
-  return deployments;
+/** Returns the revisions of an app, the newest first. A service without an app has one for each version. @param {App} app @returns {Promise<Revision[]>} */
+async function revisionsOf(app) {
+  if (!app.single) return (await ask("GET", `/v1/applications/${encodeURIComponent(app.name)}/revisions`)).items;
+  const [workload] = app.workloads;
+  /** @type {Version[]} */
+  const versions = (await ask("GET", `/v1/workloads/${workload.workload_id}/versions`)).items;
+  return versions.map((one) => {
+    const parts = [{ ...one, service: ownName(workload), change: one.version === 1 ? "create" : "update" }];
+    return { ...one, revision: one.version, parts, rollback: one.is_current ? [] : parts };
+  });
 }
 
-/**
- * Returns the versions that bring the services back to a time, and the services whose versions of that time are no longer kept.
- * @param {App} app @param {Part[]} parts @param {number} at
- */
-function wayBack(app, parts, at) {
-  /** @param {Workload} one */
-  const isYounger = (one) => parts.some(({ workload, version }) => workload === one && version.version === 1 && (version.at_ms || 0) > at);
-  const changed = app.workloads.filter((one) => one.update && !isYounger(one) && !["stopped", "stopping"].includes(one.state));
-  const found = changed.map((one) => parts.find(({ workload, version }) => workload === one && (version.at_ms || 0) <= at && !version.failed_ms));
-  return {
-    targets: found.filter((part) => part !== undefined).filter(({ version }) => !version.is_current),
-    lost: changed.filter((_, index) => !found[index]),
-  };
+/** @param {App} app @param {number} revision */
+const rollBack = (app, revision) => (app.single ? ask("POST", `/v1/workloads/${app.workloads[0].workload_id}/rollback`, { version: revision })
+  : ask("POST", `/v1/applications/${encodeURIComponent(app.name)}/rollback`, { revision }));
+
+/** Returns the parts of a revision whose services the app still has, each with its workload. @param {App} app @param {Revision} revision */
+const workloadsOf = (app, { parts }) => parts.flatMap((part) => app.workloads.filter((one) => ownName(one) === part.service).map((workload) => ({ part, workload })));
+
+/** Returns why a revision was rolled back, or why its update is paused. @param {App} app @param {Revision} revision */
+const failureOf = (app, revision) => revision.failure
+  || (revision.is_current && workloadsOf(app, revision).find(({ part, workload }) => workload.update?.failed === part.version)?.workload.update?.reason);
+
+/** @param {RevisionPart} part */
+function changesOf({ service, change, version, image, changes }) {
+  if (change === "remove") return html`<p><strong>${service}</strong> removed</p>`;
+  const text = changes ? changes.join(", ") || "restart" : change === "create" ? `created${image ? ` from ${shortImage(image)}` : ""}` : shortImage(image);
+  return html`<p><strong>${service}</strong> <span class="quiet">version ${version} ·</span> ${text}</p>`;
 }
 
-/** @param {Part} part */
-function changesOf({ workload, version }) {
-  const image = shortImage(version.image);
-  const changes = version.changes ? version.changes.join(", ") || "restart" : version.version === 1 ? `created${image ? ` from ${image}` : ""}` : image;
-  return html`<p><strong>${ownName(workload)}</strong> <span class="quiet">version ${version.version} ·</span> ${changes}</p>
-    ${version.failure && html`<p class="bad">${version.failure}</p>`}`;
+/** Returns what a rollback does, in words. @param {RevisionPart[]} parts */
+function describeRollback(parts) {
+  const back = parts.filter(({ change }) => change !== "remove").map(({ service, version, image }) => `version ${version} of ${service}${image ? ` (${shortImage(image)})` : ""}`);
+  const ending = parts.filter(({ change }) => change === "remove").map(({ service }) => service);
+  const steps = [back.length && `deploys ${few(back, 6)} again`, ending.length && `stops ${few(ending, 6)}`].filter(Boolean);
+  return `This ${steps.join(", and ")}. Volumes, secrets, tasks, domains, the backup schedule and the saved file are not rolled back.`;
 }
 
-/** Returns the time until the first service failed or the last one was through, if that is known. @param {Part[]} parts @param {Record<string, WorkEvent[]>} events */
-function tookMs(parts, events) {
-  const failed = parts.filter(({ version }) => version.failed_ms);
-  const times = (failed.length ? failed : parts).map(({ workload, version }) => recordedMs(version, events[workload.workload_id]));
-  return times.every((ms) => ms !== null) ? (failed.length ? Math.min : Math.max)(...times) : null;
+/** Returns the time until a revision failed or its last service was through, if that is known. @param {App} app @param {Revision} revision @param {Record<string, WorkEvent[]>} events */
+function tookMs(app, revision, events) {
+  if (revision.failed_ms) return recordedMs(revision);
+  const times = workloadsOf(app, revision).filter(({ part }) => !part.is_job).map(({ workload }) => recordedMs(revision, events[workload.workload_id]));
+  return times.length && times.every((ms) => ms !== null) ? Math.max(...times) : null;
 }
 
-/** @param {Part[]} parts @param {boolean} isCurrent */
-function resultOf(parts, isCurrent) {
-  if (parts.some(({ version }) => version.failure)) return html`<${State} of="failed" />`;
-  const current = parts.filter(({ version }) => version.is_current);
-  if (current.some(({ workload }) => workload.update && workload.update.phase !== "settled")) return html`<${State} of="updating" words="in progress" />`;
-  const words = isCurrent ? "current" : current.length === parts.length ? "still in use" : "replaced";
-  return html`<${State} of=${isCurrent ? "updating" : "idle"} words=${words} isPlain />`;
+/** @param {App} app @param {Revision} revision */
+function resultOf(app, revision) {
+  if (failureOf(app, revision)) return html`<${State} of="failed" />`;
+  if (revision.is_current && app.workloads.some(({ update }) => update && update.phase !== "settled")) return html`<${State} of="updating" words="in progress" />`;
+  return html`<${State} of=${revision.is_current ? "updating" : "idle"} words=${revision.is_current ? "current" : "replaced"} isPlain />`;
+}
+
+/** Returns what the last deployment or rollback has changed, and whether that was the newest revision. @param {App} app @param {Revision} newest */
+function lastChangeOf(app, newest) {
+  const parts = workloadsOf(app, newest);
+  const hasFailed = parts.some(({ part, workload }) => workload.update?.failed === part.version || (part.is_job && newest.failure && workload.state === "failed"));
+  const isNewest = newest.is_current || hasFailed;
+  const shown = isNewest && parts.length ? parts : app.workloads.map((workload) => ({ workload, part: null }));
+  const changes = shown.map(({ part, workload }) => ({ workload_id: workload.workload_id, name: workload.name, version: hasFailed && part ? part.version : workload.version }));
+  return { changes, isNewest };
 }
 
 /** @param {{ app: App }} props */
 export function Deployments({ app }) {
-  const [{ lists, failure }, setSeen] = useState(/** @type {{ lists?: Record<string, Version[]>, failure?: Refused }} */ ({}));
+  const [{ revisions, failure }, setSeen] = useState(/** @type {{ revisions?: Revision[], failure?: Refused }} */ ({}));
   const [asked, setAsked] = useState(0);
   const task = useTask();
   const may = useMay();
-  const mayChange = may("operator");
+  const mayChange = may("operator") && app.state !== "stopped";
   const events = useEvents(may("viewer", true) ? app.workloads.map((one) => one.workload_id) : []);
   useEffect(() => {
     let isHere = true;
-    Promise.all(app.workloads.map(async ({ workload_id: id }) => [id, (await ask("GET", `/v1/workloads/${id}/versions`)).items])).then(
-      (pairs) => isHere && setSeen({ lists: Object.fromEntries(pairs) }), (why) => isHere && setSeen((before) => ({ ...before, failure: why })));
+    revisionsOf(app).then((items) => isHere && setSeen({ revisions: items }), (why) => isHere && setSeen((before) => ({ ...before, failure: why })));
     return () => { isHere = false; };
-  }, [app.workloads.map((one) => `${one.workload_id} ${one.version} ${one.update?.phase} ${one.update?.failed}`).join()]);
-  if (!lists) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
-  const parts = app.workloads.flatMap((workload) => (lists[workload.workload_id] || []).map((version) => ({ workload, version })));
-  const deployments = deploymentsOf(parts).map((one) => ({ ...one, ms: tookMs(one.parts, events) }));
-  const current = deployments.find((one) => one.parts.some(({ version }) => version.is_current));
-  const { targets } = wayBack(app, parts, asked);
-  const rollBack = () => task.run("Rolling back ...", async () => {
-    for (const { workload, version } of targets) await ask("POST", `/v1/workloads/${workload.workload_id}/rollback`, { version: version.version });
-  });
-  /** @param {typeof deployments[0]} deployment */
-  const action = ({ at, parts: own }) => {
-    const way = wayBack(app, parts, at);
-    if (own.some(({ version }) => version.failure) || !way.targets.length) return null;
-    if (way.lost.length) return html`<span class="quiet" title="That version of ${few(way.lost.map(ownName), 3)} is no longer kept">too old</span>`;
-    return html`<button type="button" aria-label="Roll back to ${exactTime(at)}" onClick=${() => setAsked(at)}><${Icon} name="undo-2" />Roll back</button>`;
+  }, [app.workloads.map((one) => `${one.workload_id} ${one.version} ${JSON.stringify(one.spec)} ${JSON.stringify(one.update)}`).join()]);
+  if (!revisions) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
+  const chosen = revisions.find((one) => one.revision === asked);
+  const last = revisions[0] && lastChangeOf(app, revisions[0]);
+  /** @param {Revision} one */
+  const row = (one) => {
+    const [ms, why] = [tookMs(app, one, events), failureOf(app, one)];
+    return html`<tr key=${one.revision}><th scope="row">${one.at_ms ? html`<${Moment} ms=${one.at_ms} />` : "–"}</th>
+      ${cell("Status", resultOf(app, one))}${cell("Duration", ms === null ? "–" : spoken(ms))}${cell("Who", one.by || "–")}
+      ${cell("", [...one.parts.map(changesOf), why && html`<p class="bad">${why}</p>`], "text")}
+      <td class="actions">${mayChange && !why && one.rollback.length > 0 && html`<button type="button"
+        aria-label="Roll back to ${one.at_ms ? exactTime(one.at_ms) : `revision ${one.revision}`}" onClick=${() => setAsked(one.revision)}><${Icon} name="undo-2" />Roll back</button>`}</td></tr>`;
   };
-  const latest = deployments[0]?.parts.map(({ workload, version }) => ({ workload_id: workload.workload_id, name: workload.name, version: version.version }));
-  return html`<div>${latest && app.state !== "stopped" && html`<${Rollout} key=${JSON.stringify(latest)} name=${app.name} changes=${latest} tookMs=${deployments[0].ms} isPast />`}</div>
+  return html`<div>${last && app.state !== "stopped" && html`<${Rollout} key=${JSON.stringify(last.changes)} name=${app.name} changes=${last.changes}
+      tookMs=${last.isNewest ? tookMs(app, revisions[0], events) : null} isPast />`}</div>
     <h2>History</h2>
-    <div>${asked > 0 && html`<${Sure} key=${asked} yes="Roll back ${app.name}" close=${() => setAsked(0)} act=${rollBack}
-      text="This deploys ${few(targets.map(({ workload, version }) => `version ${version.version} of ${ownName(workload)}${version.image ? ` (${shortImage(version.image)})` : ""}`), 6)} again. Volumes, secrets, tasks, domains, the backup schedule and the saved file are not rolled back." />`}
-      <${Failure} why=${task.failure} /></div>
-    <${Table} name="Deployments" columns=${["When", "Status", "Duration", "Who", "What changed", "Action"]}>
-      ${deployments.map((one) => html`<tr key=${one.at}><th scope="row">${one.at ? html`<${Moment} ms=${one.at} />` : "–"}</th>
-        ${cell("Status", resultOf(one.parts, one === current))}${cell("Duration", one.ms === null ? "–" : spoken(one.ms))}
-        ${cell("Who", one.parts[0].version.by || "–")}${cell("", one.parts.map(changesOf), "text")}
-        <td class="actions">${mayChange && action(one)}</td></tr>`)}<//>`;
+    <div>${chosen && html`<${Sure} key=${asked} yes="Roll back ${app.name}" close=${() => setAsked(0)} text=${describeRollback(chosen.rollback)}
+      act=${() => task.run("Rolling back ...", () => rollBack(app, chosen.revision))} />`}<${Failure} why=${task.failure} /></div>
+    <${Table} name="Deployments" columns=${["When", "Status", "Duration", "Who", "What changed", "Action"]}>${revisions.map(row)}<//>`;
 }

@@ -26,7 +26,7 @@ export function useEvents(ids) {
   return events;
 }
 
-/** Returns the milliseconds until a version was through or given up, by the coordinator's records. @param {Version} version @param {WorkEvent[]} events */
+/** Returns the milliseconds until a version was through or given up, by the coordinator's records. @param {Pick<Version, "at_ms" | "failed_ms">} version @param {WorkEvent[]} events */
 export function recordedMs({ at_ms: at, failed_ms: failed }, events = []) {
   if (!at) return null;
   if (failed) return failed - at;

@@ -15,6 +15,7 @@ from swarmlet.coordinator.control import secrets
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.differences import Difference
+from swarmlet.coordinator.control.deployments.store_command import steer_of
 from swarmlet.coordinator.control.workloads import scaling, submissions
 from swarmlet.coordinator.kube.records import Record, fingerprint_of, sealed
 from swarmlet.coordinator.kube.views.revisions import MOST_REVISIONS
@@ -215,7 +216,7 @@ class Staging:
         if spec.mode is not Mode.DAEMON:
             rollout = sized(rollout, row.numbers, spec.replicas)
         self._reverted[row.workload_id] = step.version
-        return deploy.steer_of(row, rollout, step.version)
+        return steer_of(row, rollout, step.version)
 
     # ---- the result
 

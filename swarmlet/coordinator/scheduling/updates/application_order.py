@@ -26,7 +26,7 @@ from swarmlet.model.workload import ends_by_itself
 def may_be_withheld(cluster: ClusterState, row: WorkloadRecord) -> bool:
     """Return whether a workload lacks replicas that have a place in the order of its application."""
     has_place = row.spec.together and (row.spec.together.after or ends_by_itself(row.spec))
-    return bool(has_place and cluster.replicas(row.workload_id).unsettled)
+    return bool(has_place and not row.rollout.inherited and cluster.replicas(row.workload_id).unsettled)
 
 
 def with_dependents(cluster: ClusterState, workload_ids: Iterable[str]) -> set[str]:
@@ -94,7 +94,7 @@ def _pod_of(row: WorkloadRecord) -> str:
 
 def _has_old_copy(application: Dependencies, row: WorkloadRecord) -> bool:
     """Return whether a node may have a copy or a run of a workload whose successor is not placed yet."""
-    if row.stopping or not row.wanted:
+    if row.stopping or not row.wanted or row.rollout.inherited:
         return False
     cluster = application.cluster
     if latest := cluster.latest(row.workload_id):

@@ -1,24 +1,29 @@
 """Takes back all of a deployment of which one part has failed, and says what stays new. Pure.
 
-A deployment fails with a new version, with a task or a new service that others wait for, or with a version
-that dies soon after its update is through, also if a later one has failed meanwhile. Data is never given to
-an older image for the fault of another program: the newer image may have converted it.
+A deployment fails with a new version or service, with a task that others wait for, or with a version that
+dies soon after its update is through, also if a later one has failed meanwhile. The instance then gets its
+safe target (``state/safe_target.py``).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.records import Aim, Instance, Purpose, Target
+from swarmlet.coordinator.apps.targets import compare, find_definition_of, overlay
 from swarmlet.coordinator.scheduling.updates import failures
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import Now
 from swarmlet.coordinator.scheduling.updates.rollout import go_back
+from swarmlet.coordinator.scheduling.updates.way_back import WayBack
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies, has_run, is_unproven
-from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.rendering import render
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF
+from swarmlet.coordinator.state.safe_target import SafeTarget, find_safe_target
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.work_commands import Adjust, Deploy, Steer
 from swarmlet.model.causes import NO_CAUSE, Cause, CauseKind, Why, cause_of
@@ -29,7 +34,7 @@ from swarmlet.model.rollout import PROBATION_MS, Phase, read_set
 from swarmlet.model.spec import Condition, Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.update_policy import OnFailure
-from swarmlet.model.workload import WorkloadSpec, ends_by_itself, keeps_running, pinned_image
+from swarmlet.model.workload import ends_by_itself, keeps_running
 
 #: Most workloads that a reason names for one cause.
 _NAMED: Final = 8
@@ -40,49 +45,79 @@ Observe = Callable[[WorkloadRecord], Now]
 
 
 class _Failure(NamedTuple):
-    """The workload with which the deployment of a certain time fails, and why."""
+    """The workload with which a deployment fails, and why."""
 
     row: WorkloadRecord
     why: Why
-    deployed_ms: int
 
 
 def revert_of(application: Dependencies, observe: Observe, now_ms: int) -> Deploy | None:
     """Return the command that takes back a failed deployment of an application, if there is one."""
-    cluster = application.cluster
+    cluster, instance = application.cluster, application.instance
     resumed = (_on_probation_again(cluster, row, now_ms) for row in application.members)
     updated = [row for row in resumed if _is_revertible(row)]
-    if not updated or any(row.workload_id in cluster.holds for row in application.members):
+    # Without stored records only the steps of updated workloads can end a deployment.
+    created = _list_created(application, updated) if updated or cluster.keeps_apps else []
+    if not (updated or created) or any(row.workload_id in cluster.holds for row in application.members):
         return None
     failure = next(_failed_versions(cluster, updated, observe, now_ms), None)
-    failure = failure or next(_failed_dependencies(application, updated, observe), None)
+    failure = failure or next(_failed_dependencies(application, updated, created, observe), None)
+    failure = failure or next(_failed_additions(application, created, observe, now_ms), None)
     if failure is None:
         return None
-    # A later deployment builds on this one for as long as it is not through.
-    rows = [
+    if instance is None:
+        steer = _steer(failure.row, _why(failure.row, failure), "", now_ms)
+        steer = _after_later_failure(cluster.workloads[steer.workload_id], steer)
+        return Deploy(at_ms=now_ms, actor=ACTOR, app=failure.row.spec.app, steer=(steer,))
+    command = _give_up(application, instance, failure, updated, now_ms)
+    return command if command.aim or command.steer else None
+
+
+def _list_created(application: Dependencies, updated: Sequence[WorkloadRecord]) -> list[WorkloadRecord]:
+    """Return the workloads that watched deployments have created, and that have no version to go back to."""
+    trials = application.instance.trials if application.instance else ()
+    ids = {key for trial in trials for key in trial.created} - {row.workload_id for row in updated}
+    return [
         row
-        for row in updated
-        if row.rollout.deployed_ms == failure.deployed_ms
-        or (is_unproven(row) and row.spec.together and failure.row.spec.together)
+        for row in application.members
+        if row.workload_id in ids and row.spec.together and row.version == 1
     ]
-    since_ms = min(row.rollout.deployed_ms for row in rows)
-    created = [row for row in application.members if row.created_ms >= since_ms and row.rollout.newest == 1]
-    withdrawn = [row for row in created if _is_pending_task(application, row)]
-    staying = {row.workload_id: why for row in rows if (why := _why_staying(cluster, row, failure.row))}
-    others = [row for row in created if row not in withdrawn and row is not failure.row]
-    remarks = "".join(f"; {text}" for text in _remarks(cluster, staying, others))
-    steers = (
-        _steer(row, None if row.workload_id in staying else _why(row, failure), remarks, now_ms)
-        for row in rows
+
+
+def _give_up(
+    application: Dependencies,
+    instance: Instance,
+    failure: _Failure,
+    updated: Sequence[WorkloadRecord],
+    now_ms: int,
+) -> Deploy:
+    """Return the command that gives an instance its safe target."""
+    cluster = application.cluster
+    safe = find_safe_target(cluster, instance, failure.row)
+    parts = {row.spec.own_name: row for row in application.members if row.spec.own_name in safe.good}
+    remarks = "".join(f"; {text}" for text in _list_remarks(cluster, safe, parts, failure.row))
+    steers = {}
+    for row in (row for row in updated if row.spec.own_name in parts):
+        why = None if row.spec.own_name in safe.staying else _why(row, failure)
+        steer = _steer(row, why, remarks, now_ms)
+        steers[row.spec.own_name] = _after_later_failure(cluster.workloads[row.workload_id], steer)
+    wanted = safe.target.services
+    left = {name: one for name, one in compare(instance.target, safe.target).items() if one}
+    for name in steers.keys() & wanted.keys():  # a step mostly leads to the safe definition already
+        reached = find_definition_of(instance, parts[name], steers[name].version) or wanted[name]
+        left[name] = 0 if reached == wanted[name] else wanted[name]
+    text = f"{failure.row.spec.own_name} failed: {failure.why.reason}"
+    way = WayBack(
+        cluster, instance, Aim(Purpose.GIVE_UP, target=safe.target, trial=safe.trial, failure=text), now_ms
     )
-    return Deploy(
-        at_ms=now_ms,
-        actor=ACTOR,
-        app=failure.row.spec.app,
-        stop=tuple(row.workload_id for row in withdrawn),
-        steer=tuple(_after_later_failure(cluster.workloads[one.workload_id], one) for one in steers),
-        adjust=tuple(note for row in withdrawn if (note := _tried(application, row))),
+    ending = {row.workload_id for row in way.stopped}
+    way.bring(
+        render(cluster, instance, overlay(Target(), dict(sorted(left.items())))),
+        {name: steer for name, steer in steers.items() if steer.workload_id not in ending},
     )
+    command = way.make_command(ACTOR)
+    notes = (_tried(application, row) for row in way.stopped if row.spec.own_name in safe.target.services)
+    return replace(command, adjust=(*command.adjust, *filter(None, notes)))
 
 
 def _on_probation_again(cluster: ClusterState, row: WorkloadRecord, now_ms: int) -> WorkloadRecord:
@@ -136,33 +171,49 @@ def _failed_versions(
 ) -> Iterator[_Failure]:
     """Yield the versions whose updates have failed, or that die soon after them."""
     for row in updated:
-        deployed_ms = row.rollout.deployed_ms
         is_through = row.rollout.through or not is_unproven(row)  # but for replicas on nodes that are down
-        is_watched = is_through and now_ms - deployed_ms < PROBATION_MS
+        is_watched = is_through and now_ms - row.rollout.deployed_ms < PROBATION_MS
         if _has_failed(row):
-            yield _Failure(row, Why(row.rollout.reason, cause_of(row.rollout)), deployed_ms)
+            yield _Failure(row, Why(row.rollout.reason, cause_of(row.rollout)))
         elif is_watched and (fault := _early_end(cluster, row, observe)):
-            yield _Failure(row, Why(f"soon after its update, {fault.reason}", fault.cause), deployed_ms)
+            yield _Failure(row, Why(f"soon after its update, {fault.reason}", fault.cause))
 
 
 def _failed_dependencies(
-    application: Dependencies, updated: Sequence[WorkloadRecord], observe: Observe
+    application: Dependencies,
+    updated: Sequence[WorkloadRecord],
+    created: Sequence[WorkloadRecord],
+    observe: Observe,
 ) -> Iterator[_Failure]:
     """Yield the tasks and the new services for which a part of a deployment would wait for ever."""
     cluster = application.cluster
-    times_ms = {row.rollout.deployed_ms for row in updated}
     unproven = {row.workload_id for row in updated if is_unproven(row)}
+    new = {row.workload_id for row in created}
     for row in application.members:
         for dependency in application.of(row):
             task, other = application.failed_task(dependency), dependency.row
-            if task is not None and row.workload_id in unproven:
-                yield _Failure(task, _end_of(cluster, task), row.rollout.deployed_ms)
-            elif task is not None and not task.stopping and task.created_ms in times_ms:
-                yield _Failure(task, _end_of(cluster, task), task.created_ms)
-            elif row.workload_id in unproven and other.created_ms == row.rollout.deployed_ms:
+            if task is not None and (row.workload_id in unproven or task.workload_id in new):
+                yield _Failure(task, _end_of(cluster, task))
+            elif row.workload_id in unproven and other.workload_id in new:
                 never_comes = dependency.condition is Condition.HEALTHY or not has_run(cluster, other)
                 if never_comes and (fault := failures.fault_of(other, observe(other), other.version)):
-                    yield _Failure(other, fault, other.created_ms)
+                    yield _Failure(other, fault)
+
+
+def _failed_additions(
+    application: Dependencies, created: Sequence[WorkloadRecord], observe: Observe, now_ms: int
+) -> Iterator[_Failure]:
+    """Yield the new services that crash soon after their deployment. Kubernetes keeps trying its pods."""
+    cluster = application.cluster
+    for row in created if cluster.keeps_apps else ():
+        if row.spec.mode is not Mode.SERVICE or row.spec.pod or now_ms - row.created_ms >= PROBATION_MS:
+            continue
+        records = cluster.latest(row.workload_id).values()
+        has_crashed = any(
+            one.state is AssignmentState.FAILED or (one.restarts and one.exit_code) for one in records
+        )
+        if has_crashed and (fault := failures.fault_of(row, observe(row), row.version)):
+            yield _Failure(row, fault)
 
 
 def _early_end(cluster: ClusterState, row: WorkloadRecord, observe: Observe) -> Why | None:
@@ -205,15 +256,6 @@ def _end_of(cluster: ClusterState, task: WorkloadRecord) -> Why:
     return next((Why(one.reason, cause_of(one)) for one in failed), Why("the workload was stopped"))
 
 
-def _is_pending_task(application: Dependencies, row: WorkloadRecord) -> bool:
-    """Return whether a task that others wait for has not begun: it must not run beside the old versions."""
-    cluster = application.cluster
-    if not ends_by_itself(row.spec) or has_run(cluster, row) or is_over(cluster, row):
-        return False
-    needed = (dependency for other in application.members for dependency in application.of(other))
-    return any(item.row is row and item.condition is Condition.SUCCEEDED for item in needed)
-
-
 def _tried(application: Dependencies, task: WorkloadRecord) -> Adjust | None:
     """Return the note on the earlier run of a withdrawn task that keeps pulls from trying its image again."""
     earlier = [run for run in application.earlier_runs(task) if not run.stopping]
@@ -223,37 +265,10 @@ def _tried(application: Dependencies, task: WorkloadRecord) -> Adjust | None:
     return Adjust.of_pulled(earlier[-1], replace(old, tried=new.digest, checked_ms=new.checked_ms))
 
 
-def _why_staying(cluster: ClusterState, row: WorkloadRecord, failed: WorkloadRecord) -> str:
-    """Return why a workload keeps its new version; empty if it goes back."""
-    if row is failed or _has_failed(row):
-        return ""
-    if not row.spec.together or not failed.spec.together:
-        return "workloads that do not run together are updated separately"
-    earlier = cluster.version(row.workload_id, row.rollout.good or row.rollout.previous).spec
-    faulty = cluster.version(failed.workload_id, failed.rollout.newest).spec
-    is_other_image = exact_image(row.spec) not in {exact_image(earlier), exact_image(faulty)}
-    if is_other_image and writes_data(cluster, row.spec) and has_run(cluster, row, row.version):
-        return "a new image may have converted the data"
-    return ""
-
-
-def exact_image(spec: WorkloadSpec) -> str | None:
-    """Return a workload's image, with its digest if that is known."""
-    return pinned_image(spec) if spec.pushed is None else spec.pushed.digest
-
-
-def writes_data(cluster: ClusterState, spec: WorkloadSpec) -> bool:
-    """Return whether a workload can write to a volume or a host folder."""
-    writes = any(not one.read_only for one in spec.volumes) or any(
-        not one.read_only for one in spec.folders or ()
-    )
-    return writes or bool(cluster.homes.last_used(spec.name, 0))
-
-
 def _why(row: WorkloadRecord, failure: _Failure) -> Why:
     if _has_failed(row):
         return Why(row.rollout.reason, cause_of(row.rollout))
-    if row is failure.row:
+    if row.workload_id == failure.row.workload_id:
         return failure.why
     name, (reason, cause) = failure.row.spec.own_name, failure.why
     return Why(
@@ -261,21 +276,29 @@ def _why(row: WorkloadRecord, failure: _Failure) -> Why:
     )
 
 
-def _remarks(
-    cluster: ClusterState, staying: dict[str, str], created: Sequence[WorkloadRecord]
+def _list_remarks(
+    cluster: ClusterState, safe: SafeTarget, parts: Mapping[str, WorkloadRecord], failed: WorkloadRecord
 ) -> Iterator[str]:
     """Yield what stays new, why, and the command that takes it back."""
-    for cause in dict.fromkeys(staying.values()):
-        rows = (cluster.workloads[key] for key, why in staying.items() if why == cause)
-        earlier = {shown_name(cluster, row.spec): row.rollout.good or row.rollout.previous for row in rows}
+    others = {name: row for name, row in parts.items() if row.workload_id != failed.workload_id}
+    staying = {name: why for name, why in safe.staying.items() if name in others}
+    earlier = {name: others[name].rollout.good or others[name].rollout.previous for name in staying}
+    for cause in dict.fromkeys(why for name, why in staying.items() if earlier[name]):
+        names = (name for name, why in staying.items() if why is cause and earlier[name])
+        shown = {shown_name(cluster, others[name].spec): earlier[name] for name in names}
         # The sentence stays after the command, and without the version a second one would undo the first.
-        back = f"stratoswarm rollback {min(earlier)} --to {earlier[min(earlier)]}"
-        yield f"{few(sorted(earlier), _NAMED)} kept the new version, since {cause} (to roll back: {back})"
-    tasks = {row.spec.own_name for row in created if ends_by_itself(row.spec) and has_run(cluster, row)}
+        back = f"stratoswarm rollback {min(shown)} --to {shown[min(shown)]}"
+        yield f"{few(sorted(shown), _NAMED)} kept the new version, since {cause} (to roll back: {back})"
+    tasks = {name for name, row in others.items() if ends_by_itself(row.spec) and has_run(cluster, row)}
     if tasks:
         yield f"changes made by {few(sorted(tasks), _NAMED)} are not undone unless you restore a backup"
-    if added := {row.spec.own_name for row in created} - tasks:
-        yield f"{few(sorted(added), _NAMED)} was kept, because there is no earlier version to roll back to"
+    for cause in dict.fromkeys(
+        why for name, why in staying.items() if not earlier[name] and name not in tasks
+    ):
+        kept = sorted(name for name, why in staying.items() if why is cause and not earlier[name])
+        yield f"{few(kept, _NAMED)} was kept, since {cause}"
+    if added := sorted(name for name in others.keys() - staying.keys() - tasks if not safe.good[name]):
+        yield f"{few(added, _NAMED)} was stopped, since this deployment added it"
 
 
 def _steer(row: WorkloadRecord, why: Why | None, remarks: str, now_ms: int) -> Steer:

@@ -10,14 +10,15 @@ import sqlite3
 from msgspec import UnsetType
 from msgspec.structs import replace
 
-from swarmlet.coordinator.apps.adoption import adopt_apps
-from swarmlet.coordinator.store import apps, queries, revisions, rows
+from swarmlet.coordinator.apps.definitions import find_pull_schedule, with_pull_schedule
+from swarmlet.coordinator.store import apps, queries, rows, version_history
+from swarmlet.coordinator.store.apply import app_records
 from swarmlet.coordinator.store.apply.rollouts import become, keep, steer
-from swarmlet.coordinator.store.apply.workloads import check_needs, stop, submit
+from swarmlet.coordinator.store.apply.workloads import check_needs, stop, submit, with_needs
 from swarmlet.coordinator.store.command import Command
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.results import lost_race
-from swarmlet.coordinator.store.work_commands import Adjust, AdoptApps, Asked, Deploy, History, SteerWorkload
+from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, History, SteerWorkload
 from swarmlet.errors import Code, error
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import VersionRecord, WorkloadRecord
@@ -28,29 +29,25 @@ from swarmlet.model.workload import WorkloadSpec, with_settings_change
 
 def deploy(db: sqlite3.Connection, command: Deploy, effects: Effects) -> None:
     """Change the workloads of an application; stopped workloads free their names first."""
+    before = app_records.look_before(db, command)
     for workload_id in command.stop:
         stop(db, workload_id, effects)
-        if command.dropped:
-            _drop(db, workload_id, command.dropped, effects)
+        _drop(db, workload_id, command, effects)
     for request in command.submit:
         submit(db, request, command, effects)
         if request.history:
             _continue(db, request.workload_id, request.history)
+        if request.stopped:
+            stop(db, request.workload_id, effects)
     for request in command.update:
         update(db, request, command, effects)
     for rollout_change in command.steer:
         steer(db, rollout_change, effects)
     for change in command.adjust:
         _adjust(db, change, command.at_ms, effects)
+    app_records.record_deployment(db, command, before, effects)
     if command.source:
         apps.set_source(db, command.app, command.source, effects)
-
-
-def adopt(db: sqlite3.Connection, _command: AdoptApps, effects: Effects) -> None:
-    """Give the apps of an earlier store their records; no workload changes."""
-    if db.execute("UPDATE cluster SET keeps_apps = 1 WHERE keeps_apps = 0").rowcount:
-        apps.save(db, adopt_apps(queries.workloads(db)), effects)
-        effects.touch()
 
 
 def _continue(db: sqlite3.Connection, workload_id: str, history: History) -> None:
@@ -58,7 +55,7 @@ def _continue(db: sqlite3.Connection, workload_id: str, history: History) -> Non
     stopped, new = queries.workload(db, history.workload_id), queries.workload(db, workload_id)
     if stopped is None or new is None:
         return
-    revisions.take_over(db, stopped, workload_id, history)
+    version_history.take_over(db, stopped, workload_id, history)
     rollout = replace(new.rollout, newest=stopped.rollout.newest)
     if history.previous:
         check_needs(db, history.previous.spec)
@@ -66,14 +63,22 @@ def _continue(db: sqlite3.Connection, workload_id: str, history: History) -> Non
         rollout = replace(rollout, previous=history.previous.version)
     db.execute(
         "UPDATE workload SET version = ?, rollout = ? WHERE workload_id = ?",
-        (stopped.version, rows.text(rollout), workload_id),
+        (history.version or stopped.version, rows.text(rollout), workload_id),
     )
 
 
-def _drop(db: sqlite3.Connection, workload_id: str, dropped: Dropped, effects: Effects) -> None:
-    if (workload := queries.workload(db, workload_id)) and workload.rollout.dropped is not dropped:
-        rollout = rows.text(replace(workload.rollout, dropped=dropped))
-        db.execute("UPDATE workload SET rollout = ? WHERE workload_id = ?", (rollout, workload_id))
+def _drop(db: sqlite3.Connection, workload_id: str, command: Deploy, effects: Effects) -> None:
+    """Mark a stopped workload if it leaves its app, with the reason if its deployment has failed."""
+    if (workload := queries.workload(db, workload_id)) is None:
+        return
+    rollout, aim = workload.rollout, command.aim
+    has_left = aim and aim.target and workload.spec.own_name not in aim.target.services
+    if dropped := command.dropped or (has_left and Dropped.PRUNED):
+        rollout = replace(rollout, dropped=dropped)
+    if aim and aim.failure:
+        rollout = replace(rollout, failed=workload.version, reason=aim.failure)
+    if rollout != workload.rollout:
+        db.execute("UPDATE workload SET rollout = ? WHERE workload_id = ?", (rows.text(rollout), workload_id))
         effects.workload(workload_id)
 
 
@@ -83,7 +88,7 @@ def update(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
     workload = queries.workload(db, request.workload_id)
     if workload is None or workload.stopping:
         raise error(Code.WORKLOAD_NOT_FOUND, name=request.spec.name)
-    check_needs(db, request.spec)
+    request = with_needs(db, request)
     rollout = begun(workload.rollout, workload.version, at_ms, canary=request.spec.update.canary > 0)
     if request.spec.mode is not Mode.DAEMON and request.spec.replicas != workload.wanted:
         rollout = sized(rollout, workload.numbers, request.spec.replicas)
@@ -95,9 +100,12 @@ def update(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
         port_check=request.port_check,
     )
     wanted = VersionRecord(request.workload_id, rollout.newest, request.spec, request.env)
-    revisions.add(db, workload, wanted, command)
+    version_history.add(db, workload, wanted, command)
     if request.at_once:
-        rollout = replace(rollout, at_once=True, next=workload.rollout.next)
+        is_restart = not (isinstance(command, Deploy) and command.aim)
+        rollout = replace(rollout, at_once=True, next=workload.rollout.next if is_restart else None)
+    if request.final:
+        rollout = replace(rollout, good=None, previous=None, probation=None)
     interim = _interim_version(db, workload, rollout.good) if request.opens_ms else None
     if interim is not None:
         keep(db, wanted)
@@ -147,10 +155,12 @@ def _adjust(db: sqlite3.Connection, adjustment: Adjust, at_ms: int, effects: Eff
 
 
 def _adjust_other_versions(db: sqlite3.Connection, workload: WorkloadRecord, adjusted: WorkloadSpec) -> None:
+    pulls = find_pull_schedule([adjusted])
     for table in ("version", "revision"):
         query = f"SELECT {rows.VERSION} FROM {table} WHERE workload_id = ?"  # noqa: S608 - own table names
         for record in map(rows.version, db.execute(query, (workload.workload_id,)).fetchall()):
             spec = with_settings_change(record.spec, workload.spec, adjusted)
+            spec = with_pull_schedule(spec, pulls) if pulls != find_pull_schedule([workload.spec]) else spec
             db.execute(
                 f"UPDATE {table} SET spec = ? WHERE workload_id = ? AND version = ?",  # noqa: S608 - as above
                 (rows.text(spec), record.workload_id, record.version),

@@ -35,6 +35,7 @@ from swarmlet.coordinator.store import (
 )
 from swarmlet.coordinator.store.apply import (
     admission,
+    app_records,
     cluster,
     deployments,
     ephemeral_nodes,
@@ -101,7 +102,7 @@ _HANDLERS: Final[dict[type[Command], Callable[[sqlite3.Connection, Any, Effects]
     work_commands.StopWorkload: workloads.stop_workload,
     work_commands.RetryTasks: workloads.retry_tasks,
     work_commands.Deploy: deployments.deploy,
-    work_commands.AdoptApps: deployments.adopt,
+    work_commands.AdoptApps: app_records.adopt,
     work_commands.SteerWorkload: deployments.steer_workload,
     work_commands.PushImage: images.push_image,
     work_commands.RemoveImage: images.remove_image,

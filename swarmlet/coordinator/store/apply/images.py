@@ -49,11 +49,11 @@ def remove_image(db: sqlite3.Connection, command: RemoveImage, effects: Effects)
 
 
 def drop_unused(db: sqlite3.Connection) -> int:
-    """Delete earlier images that no workload needs; return their number."""
+    """Delete earlier images that no workload and no revision needs; return their number."""
     if db.execute("SELECT 1 FROM image WHERE current = 0").fetchone() is None:
         return 0
-    used = queries.users(db, queries.IMAGES)
+    used = {digest for (digest,) in queries.users(db, queries.IMAGES)} | queries.defined_images(db)
     earlier = db.execute("SELECT name, digest FROM image WHERE current = 0").fetchall()
-    unused = [(name, digest) for name, digest in earlier if (digest,) not in used]
+    unused = [(name, digest) for name, digest in earlier if digest not in used]
     db.executemany("DELETE FROM image WHERE name = ? AND digest = ?", unused)
     return len(unused)

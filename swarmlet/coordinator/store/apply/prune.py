@@ -9,8 +9,8 @@ from __future__ import annotations
 import sqlite3
 from typing import Final
 
-from swarmlet.coordinator.store import apps, pasted_files, queries, time_limits
-from swarmlet.coordinator.store.apply import images, secrets
+from swarmlet.coordinator.store import pasted_files, queries, time_limits
+from swarmlet.coordinator.store.apply import app_records, images, secrets
 from swarmlet.coordinator.store.apply.removal import forgive
 from swarmlet.coordinator.store.commands import Prune
 from swarmlet.coordinator.store.effects import Effects
@@ -59,7 +59,7 @@ def _drop_workload(db: sqlite3.Connection, workload_id: str, effects: Effects) -
         return  # the workload waits for a node
     for table in ("assignment", "replica", "version", "revision", "workload"):
         db.execute(f"DELETE FROM {table} WHERE workload_id = ?", (workload_id,))  # noqa: S608 - own table names
-    apps.forget(db, row, effects)
+    app_records.forget(db, row, effects)
     effects.drop_workload(workload_id, [record.assignment_id for record in records])
 
 

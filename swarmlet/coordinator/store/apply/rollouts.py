@@ -7,7 +7,10 @@ from __future__ import annotations
 
 import sqlite3
 
-from swarmlet.coordinator.store import queries, revisions, rows
+from msgspec.structs import replace
+
+from swarmlet.coordinator.store import queries, rows, version_history
+from swarmlet.coordinator.store.apply import app_records
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.results import lost_race
 from swarmlet.coordinator.store.work_commands import Steer
@@ -55,8 +58,11 @@ def become(
             workload.workload_id,
         ),
     )
-    revisions.note_failure(db, workload, rollout, wanted.version)
+    version_history.note_failure(db, workload, rollout, wanted.version)
     effects.workload(workload.workload_id)
+    app_records.follow_version(
+        db, workload, replace(workload, version=wanted.version, rollout=rollout), effects
+    )
     numbers = numbers_of(rollout, wanted.spec.replicas)
     for record in queries.assignments(db, workload_id=workload.workload_id, live=True):
         if record.replica not in numbers:

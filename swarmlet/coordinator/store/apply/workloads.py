@@ -11,7 +11,8 @@ import sqlite3
 from msgspec import UnsetType
 from msgspec.structs import replace
 
-from swarmlet.coordinator.store import apps, queries, rows
+from swarmlet.coordinator.store import queries, rows
+from swarmlet.coordinator.store.apply import app_records
 from swarmlet.coordinator.store.apply.removal import end
 from swarmlet.coordinator.store.apply.rollouts import ask_to_stop, steer
 from swarmlet.coordinator.store.command import Command
@@ -49,8 +50,10 @@ def submit(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
     same_name = db.execute("SELECT workload_id FROM workload WHERE name = ? AND stopping = 0", (name,))
     if any(not queries.is_over(db, workload_id) for (workload_id,) in same_name.fetchall()):
         raise error(Code.NAME_TAKEN, name=name)
-    check_needs(db, request.spec)
+    request = with_needs(db, request)
     predecessors = _proxies(db) if request.spec.proxy else ()
+    # The scheduler adds a replica of a daemon for each node.
+    rollout = Rollout(numbers="" if request.spec.mode is Mode.DAEMON else None, inherited=request.inherited)
     db.execute(
         """
         INSERT INTO workload (workload_id, name, spec, env, created_ms, created_by, rollout, instance_id)
@@ -63,9 +66,8 @@ def submit(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
             None if request.env is None else rows.packed(request.env),
             command.at_ms,
             command.actor,
-            # The scheduler adds a replica for each node.
-            rows.text(Rollout(numbers="")) if request.spec.mode is Mode.DAEMON else None,
-            apps.enter(db, request.workload_id, request.spec, effects),
+            None if rollout == Rollout() else rows.text(rollout),
+            app_records.enter(db, request, effects),
         ),
     )
     effects.workload(request.workload_id)  # the first workload of a result is the new one
@@ -78,6 +80,18 @@ def _proxies(db: sqlite3.Connection) -> list[str]:
     query = """SELECT workload_id FROM workload WHERE stopping = 0 AND instr(spec, '"proxy":') ORDER BY 1"""
     candidates = (queries.workload(db, workload_id) for (workload_id,) in db.execute(query).fetchall())
     return [row.workload_id for row in candidates if row and row.spec.proxy]
+
+
+def with_needs(db: sqlite3.Connection, request: Asked) -> Asked:
+    """Return a request whose secrets exist, as far as it ``returns``; else raise as :func:`check_needs`."""
+    if not request.returns:
+        check_needs(db, request.spec)
+        return request
+    secrets = []
+    for item in request.spec.secrets:
+        kept = item.version and (queries.secret(db, item.name, item.version) or queries.secret(db, item.name))
+        secrets.append(replace(item, version=kept.version) if kept else item)
+    return replace(request, spec=replace(request.spec, secrets=tuple(secrets)))
 
 
 def check_needs(db: sqlite3.Connection, spec: WorkloadSpec) -> None:
@@ -98,6 +112,7 @@ def check_needs(db: sqlite3.Connection, spec: WorkloadSpec) -> None:
 def stop_workload(db: sqlite3.Connection, command: StopWorkload, effects: Effects) -> None:
     """Stop a workload on every node that still runs a replica."""
     stop(db, command.workload_id, effects)
+    app_records.forget_success(db, command.workload_id, effects)
 
 
 def stop(db: sqlite3.Connection, workload_id: str, effects: Effects) -> None:
@@ -261,6 +276,7 @@ def report_observed(db: sqlite3.Connection, command: ReportObserved, effects: Ef
     Observations that are repeated, reordered, about another node's or an older assignment, or would move a
     state backwards change nothing. All are acknowledged, because sending them again would not help.
     """
+    succeeded: dict[str, None] = {}
     for observation in command.observations:
         assignment = queries.assignment(db, observation.assignment_id)
         if assignment is not None and is_news(assignment, command.node_uid, observation):
@@ -268,6 +284,9 @@ def report_observed(db: sqlite3.Connection, command: ReportObserved, effects: Ef
             effects.assignment(
                 assignment.assignment_id, command.node_uid, desired=observation.state in TERMINAL
             )
+            if observation.state is AssignmentState.SUCCEEDED:
+                succeeded[assignment.workload_id] = None
+    app_records.record_successes(db, succeeded, effects)
     effects.taken = tuple(
         (observation.assignment_id, observation.epoch, observation.sequence)
         for observation in command.observations

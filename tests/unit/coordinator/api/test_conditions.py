@@ -11,7 +11,7 @@ from swarmlet.clock import SystemClock
 from swarmlet.coordinator.nodes.reports import with_restart
 from swarmlet.coordinator.port_checks import PortChecks
 from swarmlet.coordinator.state.replicas import is_live
-from swarmlet.coordinator.store import revisions
+from swarmlet.coordinator.store import version_history
 from swarmlet.coordinator.store.commands import ReportObserved
 from swarmlet.coordinator.views.overview import spread_notes
 from swarmlet.coordinator.views.problems.causes import problems
@@ -364,7 +364,7 @@ async def test_a_version_that_came_back_is_still_rolled_back_when_it_keeps_exiti
         await client.parts.until(lambda: state.workloads[workload_id].version == 1)
         problem, *_ = (one for one in await listed(client) if one["kind"] == "update-failed")
         assert "version 2 also failed after the rollback: soon after its update" in problem["detail"]
-        history = await client.parts.store.read(revisions.of_workload, workload_id)
+        history = await client.parts.store.read(version_history.of_workload, workload_id)
         assert [bool(one.failure) for one in history] == [False, *[True] * (1 + bad_updates)]
 
 

@@ -142,7 +142,7 @@ async def test_a_digest_outlasts_changes_and_a_stop_but_not_another_name(tmp_pat
         await here.deploy(pull=True)
         assert await here.deploy(WEB | {"env": {"A": "1"}}) == "update"
         await here.client.ask("POST", "/v1/workloads/web/stop", {})
-        assert (await here.deploy(), here.sent()) == ("create", [f"web@sha256:{TWO}"])
+        assert (await here.deploy(), here.sent()) == ("update", [f"web@sha256:{TWO}"])
         assert (await here.deploy(WEB | {"image": "web:2"}), here.sent()) == ("update", ["web:2"])
         await here.deploy(WEB | {"image": "web:2", "pull": "never"}, pull=True, every="0 * * * *")
         assert (here.questions, here.pulled) == (1, Pulled(checked_ms=here.pulled.checked_ms))

@@ -83,14 +83,14 @@ async def test_the_saved_file_has_only_its_own_variables_and_checks_as_unchanged
 
 async def test_the_file_outlasts_a_stop_and_a_rollback_and_warns_of_a_deployment_without_it(tmp_path) -> None:
     def steps(shop: Project) -> None:
-        shop.deploy({"compose.yaml": COMPOSE})
-        file = shop.deploy({"compose.yaml": COMPOSE}, SHELL | {"TAG": "2"})
-        shop.api.workloads.roll_back("web", RollbackRequest(version=1))
-        assert (shop.file().read_only, "rolled back" in shop.file().note) == ("", True)
-        file = shop.deploy({"compose.yaml": COMPOSE}, SHELL | {"TAG": "3"})
+        file = shop.deploy({"compose.yaml": COMPOSE})
         shop.api.workloads.stop("web")
         shop.api.deployments.start("shop")
         assert shop.file() == file
+        shop.deploy({"compose.yaml": COMPOSE}, SHELL | {"TAG": "2"})
+        shop.api.workloads.roll_back("web", RollbackRequest(version=1))
+        assert (shop.file().read_only, "rolled back" in shop.file().note) == ("", True)
+        file = shop.deploy({"compose.yaml": COMPOSE}, SHELL | {"TAG": "3"})
         shop.api.deployments.apply(shop.request_of(file.text, "TAG=4"))
         assert (shop.file().read_only, "out of date" in shop.file().note) == ("", True)
 

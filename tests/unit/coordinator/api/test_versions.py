@@ -10,9 +10,10 @@ import pytest
 from msgspec.structs import replace
 
 from swarmlet.coordinator.control.deployments.differences import changed_fields
+from swarmlet.coordinator.control.deployments.store_command import steer_of
 from swarmlet.coordinator.mesh import work_events
 from swarmlet.coordinator.mesh.node_events import Happenings
-from swarmlet.coordinator.store import revisions
+from swarmlet.coordinator.store import version_history
 from swarmlet.coordinator.store.audit import FREQUENT
 from swarmlet.coordinator.store.commands import AnyCommand, Prune, RemovePrincipal
 from swarmlet.coordinator.store.pasted_files import pasted
@@ -20,6 +21,7 @@ from swarmlet.coordinator.store.work_commands import Steer, SteerWorkload
 from swarmlet.coordinator.views import sentences
 from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.people import Granted
+from swarmlet.model.rollout import Phase
 from swarmlet.model.states import AssignmentState
 from tests.unit.coordinator.api.test_api import Client, api
 from tests.unit.coordinator.api.test_https_port import outside
@@ -32,6 +34,13 @@ async def deploy(client: Client, **fields) -> str:
     status, made = await client.ask("POST", "/v1/deployments", {"app": "shop", "workloads": [WEB | fields]})
     assert status == 200, made
     return made["items"][0]["workload_id"]
+
+
+async def settle(client: Client) -> None:
+    """End all updates well, as a scheduler and its nodes would."""
+    for row in [row for row in client.parts.cluster.workloads.values() if row.changing and not row.stopping]:
+        steer = steer_of(row, replace(row.rollout, phase=Phase.SETTLED, good=None))
+        await client.parts.apply(SteerWorkload, steer=steer)
 
 
 async def versions(client: Client) -> list[dict]:
@@ -95,6 +104,7 @@ async def test_the_history_outlasts_a_stop_and_a_start(tmp_path, way: str, body:
     async with api(tmp_path, planning=False) as client:
         await deploy(client, env={"WORD": "first"})
         workload_id, before = await deploy(client, env={"WORD": "second"}), await versions(client)
+        await settle(client)
         for _ in range(2):
             await client.ask("POST", "/v1/workloads/web/stop", {})
             _, started = await client.ask("POST", "/v1/applications/shop/start", {})
@@ -151,7 +161,9 @@ async def test_ten_versions_are_kept(tmp_path) -> None:
         for number in range(14):
             await deploy(client, command=["sleep", str(number)])
         await client.parts.apply(Prune)
-        assert [one["version"] for one in await versions(client)] == [*range(14, 14 - revisions.MOST, -1)]
+        assert [one["version"] for one in await versions(client)] == [
+            *range(14, 14 - version_history.MOST, -1)
+        ]
         _, refused = await client.ask("POST", "/v1/workloads/web/rollback", {"version": 2})
         assert "version 2 of web is not in the update history" in refused["error"]["what"]
         assert (await client.ask("POST", "/v1/workloads/web/rollback", {"version": 5}))[0] == 200

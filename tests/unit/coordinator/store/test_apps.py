@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import UNSET
 
-from swarmlet.coordinator.apps.adoption import adopt_apps
+from swarmlet.coordinator.apps.adoption import adopt_names
 from swarmlet.coordinator.store import commands as c
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store import work_commands as cw
@@ -81,7 +81,7 @@ def test_an_app_ends_with_its_last_service_and_its_id_is_not_used_again() -> Non
     assert store.describe() == {"shop": ({"web": "web"}, {"web": web})}
     assert queries.snapshot(store.db).apps[0].source == AppSource("pc:/shop")
     assert store.delete(web).instances == (before.app_id,)
-    assert [dump(store.db)[table] for table in ("app", "app_name", "instance")] == [[], [], []]
+    assert [dump(store.db)[table] for table in ("app", "app_name", "instance", "definition")] == [[]] * 4
     store.start("shop", "web")
     (after,) = queries.snapshot(store.db).apps
     assert (after.app_id != before.app_id, after.source) == (True, None)
@@ -105,9 +105,9 @@ def test_an_adopted_store_has_the_records_of_one_that_always_kept_them(before, a
     assert adopted.describe() == {}
     assert adopted.do(ADOPT).changed
     assert queries.workloads(adopted.db) == rows
-    assert {one.instance_id: one for one in queries.snapshot(adopted.db).instances} == adopt_apps(
-        rows
-    ).instances
+    assert {one.instance_id: one.workloads for one in queries.snapshot(adopted.db).instances} == {
+        key: one.workloads for key, one in adopt_names(rows).instances.items()
+    }
     for step in after:
         kept.start(*step)
         adopted.start(*step)

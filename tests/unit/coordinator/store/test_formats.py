@@ -3,7 +3,7 @@
 import asyncio
 import json
 import subprocess
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import msgspec
 import pytest
@@ -87,7 +87,16 @@ class EarlierCoordinator:
 async def test_the_writer_refuses_a_newer_command_while_a_coordinator_is_older(monkeypatch) -> None:
     monkeypatch.setattr(state_writer, "find_format", lambda one: formats.find_format(one, {"SetApiPort": 22}))
     async with asyncio.TaskGroup() as tasks:
-        writer = StateWriter(Mock(), None, tasks, group=EarlierCoordinator())
+        writer = StateWriter(Mock(), Mock(keeps_apps=False), tasks, group=EarlierCoordinator())
         with pytest.raises(SwarmletError, match="two") as refusal:
             await writer.apply(SetApiPort(at_ms=1, actor="root", address=""))
     assert refusal.value.code == "SWL-736"
+
+
+async def test_a_store_that_keeps_apps_asks_no_absent_coordinator_for_that_format() -> None:
+    group = Mock(require_format=AsyncMock())
+    async with asyncio.TaskGroup() as tasks:
+        writer = StateWriter(Mock(), Mock(keeps_apps=True), tasks, group=group)
+        for needed in (formats.APPS_FORMAT, formats.APPS_FORMAT + 1):
+            await writer.require_format(needed)
+    group.require_format.assert_awaited_once_with(formats.APPS_FORMAT + 1)

@@ -85,6 +85,7 @@ PLAIN = {
     "ApiPortRequest": "on address",
     "ReceiverRequest": "url",
     "RollbackRequest": "version",
+    "AppRollbackRequest": "revision",
     "ApproveRequest": "allow",
     "MintRequest": """public_key expires_s max_uses node_classes allow cidrs name_pattern endpoints force
         labels ephemeral remove_after_s""",
@@ -113,7 +114,7 @@ PLAIN = {
     "MoveRequest": "replica",
     "BackupRequest": "keep",
     "BackedUpRequest": "made_ms verified",
-    "RestoreRequest": "deployment replace only made_ms",
+    "RestoreRequest": "deployment replace only made_ms done",
     "FolderRestoreRequest": "replace dry_run",
     "RestoreOptions": "replace dry_run",
     "RecoverRequest": "dry_run",

@@ -20,7 +20,7 @@ MOST: Final = 10
 LARGEST_FILE: Final = 1_000_000
 
 
-class Revision(NamedTuple):
+class KeptVersion(NamedTuple):
     """One version of a workload; time and actor are unknown for one that is older than the table."""
 
     record: VersionRecord
@@ -30,7 +30,7 @@ class Revision(NamedTuple):
     failed_ms: int | None = None
 
     @classmethod
-    def of_current(cls, row: WorkloadRecord) -> Revision:
+    def of_current(cls, row: WorkloadRecord) -> KeptVersion:
         """Return the version that a workload has, as far as its row tells."""
         record = VersionRecord(row.workload_id, row.version, row.spec, row.env)
         return cls(record, row.created_ms, row.created_by) if row.version == 1 else cls(record)
@@ -41,8 +41,8 @@ def add(db: sqlite3.Connection, before: WorkloadRecord, record: VersionRecord, c
 
     A version that is replaced while its update is held up keeps the reason, without a time.
     """
-    _insert(db, Revision.of_current(before))
-    _insert(db, Revision(record, command.at_ms, command.actor))
+    _insert(db, KeptVersion.of_current(before))
+    _insert(db, KeptVersion(record, command.at_ms, command.actor))
     if before.rollout.why and not before.rollout.through:
         db.execute(
             "UPDATE revision SET failure = ? WHERE workload_id = ? AND version = ? AND failure = ''",
@@ -57,18 +57,18 @@ def add(db: sqlite3.Connection, before: WorkloadRecord, record: VersionRecord, c
 def take_over(db: sqlite3.Connection, stopped: WorkloadRecord, workload_id: str, history: History) -> None:
     """Give a new workload the versions of a stopped one."""
     envs = dict(history.envs)
-    for one in (*of_workload(db, stopped.workload_id), Revision.of_current(stopped)):
+    for one in (*of_workload(db, stopped.workload_id), KeptVersion.of_current(stopped)):
         if (number := one.record.version) in envs:
             record = VersionRecord(workload_id, number, one.record.spec, envs[number])
             _insert(db, one._replace(record=record))
 
 
-def _insert(db: sqlite3.Connection, revision: Revision) -> None:
-    record = revision.record
+def _insert(db: sqlite3.Connection, kept: KeptVersion) -> None:
+    record = kept.record
     env = None if record.env is None else rows.packed(record.env)
     db.execute(
         "INSERT OR IGNORE INTO revision VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
-        (record.workload_id, record.version, rows.text(record.spec), env, *revision[1:]),
+        (record.workload_id, record.version, rows.text(record.spec), env, *kept[1:]),
     )
 
 
@@ -85,10 +85,10 @@ def note_failure(db: sqlite3.Connection, before: WorkloadRecord, rollout: Rollou
         )
 
 
-def of_workload(db: sqlite3.Connection, workload_id: str) -> list[Revision]:
+def of_workload(db: sqlite3.Connection, workload_id: str) -> list[KeptVersion]:
     """Return the stored versions of a workload, the oldest first."""
     found = db.execute("SELECT * FROM revision WHERE workload_id = ? ORDER BY version", (workload_id,))
-    return [Revision(rows.version(row[:4]), *row[4:]) for row in found]
+    return [KeptVersion(rows.version(row[:4]), *row[4:]) for row in found]
 
 
 def failed_ms(db: sqlite3.Connection, workload_id: str, version: int) -> int | None:

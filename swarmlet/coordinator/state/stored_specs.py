@@ -15,7 +15,7 @@ from swarmlet.model.workload import WorkloadSpec
 class Sealer(NamedTuple):
     """Seals workloads with ``keys``, also the copies of their variables in commands."""
 
-    keys: DataKeys
+    keys: DataKeys | None
 
     def stored(self, spec: WorkloadSpec) -> WorkloadSpec:
         """Return a specification without the values of its variables."""
@@ -23,4 +23,5 @@ class Sealer(NamedTuple):
 
     def asked(self, workload_id: str, spec: WorkloadSpec) -> Asked:
         """Return a workload in the form of a command, with its environment sealed."""
-        return Asked(workload_id, self.stored(spec), close(self.keys, workload_id, all_env(spec)))
+        env = close(self.keys, workload_id, all_env(spec)) if self.keys else None
+        return Asked(workload_id, self.stored(spec), env)

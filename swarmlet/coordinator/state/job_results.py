@@ -1,0 +1,74 @@
+"""Tells whether what a job has done is still in the data of its instance. Pure.
+
+A job's result is in the volumes that it writes, and in those of the services that it depends on. One with
+neither may have reached any service of its app.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Collection, Sequence
+
+from swarmlet.coordinator.apps.records import Instance
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.dependencies import awaited_among
+from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.volumes import Key, key_of
+from swarmlet.model.workload import WorkloadSpec
+
+
+class Outcome(enum.Enum):
+    """Where the result of a job that has succeeded is."""
+
+    STORED = enum.auto()
+    DELETED = enum.auto()  # with one of its volumes
+    FLEETING = enum.auto()  # in containers, or in host folders, which neither move nor are restored
+
+
+def find_done(cluster: ClusterState, instance: Instance | None, job: str) -> WorkloadRecord | None:
+    """Return the run of a job that last succeeded on the data of an instance."""
+    return cluster.workloads.get(instance.done.get(job, "")) if instance else None
+
+
+def list_awaited(specs: Sequence[WorkloadSpec], by: Sequence[WorkloadSpec]) -> list[WorkloadSpec]:
+    """Return those of ``specs`` that one of ``by`` waits for, also by way of others."""
+    found: dict[str, WorkloadSpec] = {}
+    while by := [spec for spec in awaited_among(specs, by) if spec.name not in found]:
+        found |= {spec.name: spec for spec in by}
+    return [*found.values()]
+
+
+def list_reached(specs: Sequence[WorkloadSpec], job: WorkloadSpec) -> Sequence[WorkloadSpec]:
+    """Return those workloads of an instance whose data a job may change."""
+    reached = [job, *list_awaited(specs, [job])]
+    return reached if reached[1:] or _list_keys(reached) or job.folders else specs
+
+
+def locate_result(
+    cluster: ClusterState, specs: Sequence[WorkloadSpec], job: WorkloadSpec, arriving: Collection[Key] = ()
+) -> Outcome:
+    """Return where the result of a job is, among the workloads ``specs``; a restore brings ``arriving``."""
+    reached = list_reached(specs, job)
+    keys, names = _list_keys(reached), {spec.name for spec in reached}
+    if any(key not in arriving and not _exists(cluster, key) for key in keys):
+        return Outcome.DELETED
+    if any(not folder.read_only for spec in reached for folder in spec.folders or ()):
+        return Outcome.FLEETING
+    # Only nodes know the volumes that images declare.
+    files = {key_of(spec, 0, one) for spec in reached for one in spec.volumes}
+    declared = {*arriving, *(key for name in names for key in cluster.whole.homes.list_keys(name))} - files
+    return Outcome.STORED if keys or any(key[0] in names for key in declared) else Outcome.FLEETING
+
+
+def _list_keys(specs: Sequence[WorkloadSpec]) -> set[Key]:
+    return {key_of(spec, 0, one) for spec in specs for one in spec.volumes if not (one.read_only or one.file)}
+
+
+def _exists(cluster: ClusterState, key: Key) -> bool:
+    """Return whether a node has a volume; it may not have reported one that is in use."""
+    if copies := cluster.homes.copies(key):
+        return not all(copy.lost for copy in copies.values())
+    owners = filter(None, map(cluster.workloads.get, cluster.homes.ids_of(key[0])))
+    using = (row for row in owners if key in _list_keys([row.spec]))
+    return any(is_live(record) for row in using for record in cluster.latest(row.workload_id).values())
