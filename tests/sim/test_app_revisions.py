@@ -129,6 +129,15 @@ def test_a_job_runs_at_a_start_only_if_no_volume_keeps_its_result(database, time
         assert (runs, list_images(world)) == (["migrate-job:1"] * times, ["db:1", "web:1"])
 
 
+def test_a_volume_of_its_own_does_not_keep_what_a_job_has_done_to_a_service_without_one() -> None:
+    with open_counting_world() as (world, runs):
+        services = migrated({})
+        deploy(world, services | {"migrate": services["migrate"] | STORED})
+        world.run_well("stop", "--app", "shop")
+        world.run_well("start", "shop")
+        assert runs == ["migrate-job:1"] * 2
+
+
 def test_a_job_runs_again_when_a_volume_that_it_has_reached_is_deleted() -> None:
     with open_counting_world() as (world, runs):
         deploy(world, migrated(STORED))

@@ -15,7 +15,7 @@ from swarmlet.coordinator.state.dependencies import awaited_among
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.volumes import Key, key_of
-from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
 
 class Outcome(enum.Enum):
@@ -50,15 +50,24 @@ def locate_result(
 ) -> Outcome:
     """Return where the result of a job is, among the workloads ``specs``; a restore brings ``arriving``."""
     reached = list_reached(specs, job)
-    keys, names = _list_keys(reached), {spec.name for spec in reached}
-    if any(key not in arriving and not _exists(cluster, key) for key in keys):
+    if any(key not in arriving and not _exists(cluster, key) for key in _list_keys(reached)):
         return Outcome.DELETED
     if any(not folder.read_only for spec in reached for folder in spec.folders or ()):
         return Outcome.FLEETING
+    # A job that waits for services works on them, whatever it mounts itself.
+    keepers = [spec for spec in list_awaited(specs, [job]) if not ends_by_itself(spec)] or reached
+    is_stored = any(_has_data(cluster, spec, arriving) for spec in keepers)
+    return Outcome.STORED if is_stored else Outcome.FLEETING
+
+
+def _has_data(cluster: ClusterState, spec: WorkloadSpec, arriving: Collection[Key]) -> bool:
+    """Return whether a workload has a volume for data, and not only for files of its project."""
+    written = (one for one in spec.volumes if not (one.read_only or one.file))
+    if any(not (one.initial and one.initial.most_files) for one in written):
+        return True
     # Only nodes know the volumes that images declare.
-    files = {key_of(spec, 0, one) for spec in reached for one in spec.volumes}
-    declared = {*arriving, *(key for name in names for key in cluster.whole.homes.list_keys(name))} - files
-    return Outcome.STORED if keys or any(key[0] in names for key in declared) else Outcome.FLEETING
+    known = {*(key for key in arriving if key[0] == spec.name), *cluster.whole.homes.list_keys(spec.name)}
+    return bool({key[2] for key in known} - {one.name for one in spec.volumes})
 
 
 def _list_keys(specs: Sequence[WorkloadSpec]) -> set[Key]:

@@ -99,7 +99,8 @@ def test_what_ended_well_stays_ended_and_what_failed_starts_again(home: Home, tm
         deploy("second")
         eventually(lambda: "worked second" in logs("job"), "the new version of the job")
         eventually(lambda: home.workload("job")["state"] == "succeeded", "its good end")
-        assert (home.workload("job")["version"], home.workload("plain")["version"]) == (2, 1)
+        is_same = [home.workload(name)["workload_id"] == row["workload_id"] for name, row in ended.items()]
+        assert is_same == [False, True]
         home.stratoswarm_ok("stop", "--app", home.workload("job")["spec"]["app"])
 
 

@@ -89,7 +89,7 @@ def test_an_app_starts_and_is_restored_after(world: World, change) -> None:
         has_failed = new["services"]["migrate"]["command"] == ["false"]
         assert world.stratoswarm("deploy", str(file)).returncode == has_failed
         assert schedules() == {cron.WORDS[new["x-backup"]["schedule"]]}
-        user = "worker" if "worker" in {*old["services"], *new["services"]} else "db"
+        user = "worker" if "worker" in old["services"] else "db"
         world.stratoswarm_ok("exec", user, "--", "touch", "/data/mine")
         world.stratoswarm_ok("backup", "shop", str(after))
         world.stratoswarm_ok("restore", str(before), "--replace", "--dry-run")

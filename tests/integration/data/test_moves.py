@@ -142,14 +142,14 @@ def test_an_application_moves_as_a_whole(world: World, tmp_path: Path) -> None:
         world.stratoswarm_ok("deploy", str(tmp_path / "compose.yaml"))
         nodes(world, "b", allow=("--allow", "docker"))
         world.stratoswarm_ok("migrate", "shop", "--to", "b")
-        says(world, "web", "setup setup a b")
+        says(world, "web", "setup a b")
         assert {node for _, node in places(world)} == {"b"}
         assert all(volume["used_ms"] for volume in world.ask("/v1/volumes")["items"])
 
-        # A restore on another node takes those along that only share a volume, and the task that they await.
+        # A restore on another node takes those along that only share a volume, and reruns no task.
         backup = world.stratoswarm_ok("volume", "backup", "shop", str(tmp_path)).strip()
         world.stratoswarm_ok("volume", "restore", backup, "--replace", "--to", "a")
-        says(world, "web", "setup setup setup a b a")
+        says(world, "web", "setup a b a")
 
         # No copy passes for whole without a volume whose owner is stopped.
         world.stratoswarm_ok("stop", "setup")

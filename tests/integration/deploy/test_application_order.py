@@ -87,5 +87,5 @@ def test_an_application_starts_stops_and_goes_back_in_its_order(home: Home, tmp_
         deploy(1, code=0)
         home.stratoswarm_ok("stop", "--app", "ordered")
         deploy(1, code=0)
-        follows("schema 1", "saved 1", "schema 1", "began 1")
+        follows("saved 1", "schema 1", "began 1")  # its database has no volume
         home.stratoswarm_ok("stop", "--app", "ordered")
