@@ -6,7 +6,7 @@ import msgspec
 
 from swarmlet.model.releases import Release
 from swarmlet.model.updates import TRIAL_S
-from swarmlet.model.volumes import FolderCopy, Kept, Verified
+from swarmlet.model.volumes import FolderCopy, Kept, Key, Verified
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -158,11 +158,17 @@ class Owner(msgspec.Struct, frozen=True, omit_defaults=True):
         workload: The name of its workload in the cluster.
         replica: Its number.
         tree: The path below which a transfer has each of its volumes, by name.
+        only: The name of the one volume that is meant, which another workload mounts; empty for all.
     """
 
     workload: str
     replica: int
     tree: str
+    only: str = ""
+
+    def has(self, key: Key) -> bool:
+        """Return whether a volume is among those that are copied."""
+        return key[:2] == (self.workload, self.replica) and self.only in {"", key[2]}
 
 
 class Passes(enum.StrEnum):

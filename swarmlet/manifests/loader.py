@@ -125,7 +125,9 @@ def _from_compose(project: Project, files: Files, facts: ComposeFacts) -> Bundle
                     replace(workload, domains=converted.implied.get(workload.name, workload.domains))
                     for workload in bundle.requests[0].workloads
                 ),
-                app_volumes=converted.volumes or UNSET,
+                app_volumes=tuple(converted.volumes) or UNSET,
+                volume_owners=dict(converted.volumes) or UNSET,
+                omitted=converted.omitted or UNSET,
                 compose=placing,
                 unquoted=dict(converted.unquoted) or UNSET,
             ),

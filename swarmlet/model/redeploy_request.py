@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
+from types import MappingProxyType
 from typing import Final, get_args
 
 from msgspec import UNSET
@@ -27,17 +29,44 @@ _REQUESTED: Final = tuple(
 )
 
 
-def deployment_of(specs: Sequence[WorkloadSpec], found: Iterable[Finding] = ()) -> DeployRequest:
-    """Return the request for the workloads of one application, with what the tags of their images mean."""
-    own_names = {spec.name: spec.own_name for spec in specs}
-    workloads = tuple(_request_of(spec, own_names) for spec in specs)
-    request = DeployRequest(app=specs[0].app, workloads=workloads, found=tuple(found))
-    request = replace(request, privileged=any(map(host_access, specs)) or UNSET)
+def deployment_of(
+    specs: Sequence[WorkloadSpec],
+    found: Iterable[Finding] = (),
+    app_volumes: Mapping[str, str] = MappingProxyType({}),
+) -> DeployRequest:
+    """Return the request for the workloads of one application.
+
+    Args:
+        specs: The workloads.
+        found: What the tags of their images mean.
+        app_volumes: The name on nodes under which each volume of the whole application is stored.
+    """
+    own_names, users = (
+        {spec.name: spec.own_name for spec in specs},
+        defaultdict[tuple[str, str], list[str]](list),
+    )
+    for spec in specs:
+        for volume in spec.volumes:
+            users[volume.of or spec.name, volume.name].append(spec.own_name)
+    # A volume of the application outlives the workload that it is stored under.
+    owners = {key: own_names.get(key[0], names[0]) for key, names in users.items()}
+    named = {
+        key[1]: owners[key] for key in users if key[0] not in own_names or app_volumes.get(key[1]) == key[0]
+    }
+
+    request = DeployRequest(
+        app=specs[0].app,
+        workloads=tuple(_request_of(spec, owners) for spec in specs),
+        found=tuple(found),
+        app_volumes=tuple(named) or UNSET,
+        volume_owners=named or UNSET,
+        privileged=any(map(host_access, specs)) or UNSET,
+    )
     pulled = next((spec.pulled for spec in specs if spec.pulled and spec.pulled.every), None)
     return request if pulled is None else replace(request, every=pulled.every, timezone=pulled.timezone)
 
 
-def _request_of(spec: WorkloadSpec, own_names: Mapping[str, str]) -> SubmitRequest:
+def _request_of(spec: WorkloadSpec, owners: Mapping[tuple[str, str], str]) -> SubmitRequest:
     update = asdict(spec.update)
     window, schedule = update.pop("window"), spec.schedule
     fields = {name: getattr(spec, name) for name in _REQUESTED} | {
@@ -59,8 +88,7 @@ def _request_of(spec: WorkloadSpec, own_names: Mapping[str, str]) -> SubmitReque
         ),
         "before": spec.before and tuple(replace(step, pushed=None) for step in spec.before),
         "volumes": tuple(
-            replace(volume, of=own_names.get(volume.of, volume.of)) if volume.of else volume
-            for volume in spec.volumes
+            replace(one, of=owners[one.of, one.name]) if one.of else one for one in spec.volumes
         ),
         "privileges": name_privileges(spec),
         "schedule": None if schedule is None else schedule.at,

@@ -197,7 +197,9 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     clock of ``timezone``; an empty text ends it.
 
     ``app_volumes`` names the volumes that belong to the whole application, as those of a Compose project do:
-    they keep their data when the workloads that mount them are renamed or removed.
+    they keep their data when the workloads that mount them are renamed or removed. If other workloads have
+    volumes of their own with such a name, ``volume_owners`` says which workload's is meant. ``omitted`` has
+    the services of the file that are not deployed, so that none of them counts as renamed.
 
     ``compose`` says that the workloads come from a Compose file. ``unquoted`` names, by workload, the
     variables that the file has as numbers or truth values: new ones get Compose's spelling.
@@ -223,6 +225,8 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     timezone: Annotated[str, limits(min_length=1, max_length=64, flag="--timezone")] | UnsetType = UNSET
     found: Annotated[tuple[Finding, ...], limits(max_length=6400)] | UnsetType = UNSET
     app_volumes: Annotated[tuple[Called, ...], limits(max_length=6400)] | UnsetType = UNSET
+    volume_owners: Annotated[dict[Called, Name], limits(max_length=6400)] | UnsetType = UNSET
+    omitted: Annotated[tuple[Name, ...], limits(max_length=6400)] | UnsetType = UNSET
     compose: Placing | UnsetType = UNSET
     unquoted: (
         Annotated[

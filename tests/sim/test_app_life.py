@@ -260,6 +260,58 @@ def restore_a_volume_that_has_another_owner_now(life: Life) -> None:
     life.restore(life.backups[0])
 
 
+@story
+def rename_a_service_with_a_shared_volume(life: Life) -> None:
+    add_migration(life)
+    life.rename("db", "store")
+    life.deploy(prune=True)
+
+
+@story
+def move_after_a_recovery(life: Life) -> None:
+    add_migration(life)
+    life.back_up(to_folder=True)
+    life.move()
+    life.recover()
+    life.move()
+
+
+@story
+def recover_an_app_that_has_gained_a_volume(life: Life) -> None:
+    life.back_up(to_folder=True)
+    life.add_service("cache", "files")
+    life.deploy()
+    life.recover()
+
+
+@story
+def rename_a_service_back(life: Life) -> None:
+    add_migration(life)
+    life.stop_service("db")
+    life.rename("db", "store")
+    life.deploy()
+    life.rename("store", "db")
+    life.deploy()
+
+
+@story
+def leave_out_the_stopped_owner_of_a_shared_volume(life: Life) -> None:
+    add_migration(life)
+    life.stop()
+    del life.file["db"]
+    life.deploy()
+    life.start()
+
+
+@story
+def restore_one_volume_of_a_renamed_service(life: Life) -> None:
+    life.back_up()
+    life.stop_service("db")
+    life.rename("db", "store")
+    life.deploy()
+    life.restore_data(life.backups[0])
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:
@@ -277,63 +329,10 @@ def known(promise: Promise, operation: str):
     return lambda tell: KNOWN.setdefault((promise, operation), tell)
 
 
-@known(Promise.RESULT, "deploy")
-def rename_a_service_with_a_shared_volume(life: Life) -> None:
-    add_migration(life)
-    life.rename("db", "store")
-    life.deploy(prune=True)
-
-
-@known(Promise.RESULT, "migrate")
-def move_after_a_recovery(life: Life) -> None:
-    add_migration(life)
-    life.back_up(to_folder=True)
-    life.move()
-    life.recover()
-    life.move()
-
-
 @known(Promise.DATA, "rm")
 def lose_the_leader_while_removing_volumes(life: Life) -> None:
     life.mishap, life.world.leader_away_s = Mishap("leader", 1), 300
     life.remove(with_volumes=True)
-
-
-@known(Promise.RESULT, "recover")
-@known(Promise.SERVICES, "recover")
-def recover_an_app_that_has_gained_a_volume(life: Life) -> None:
-    life.back_up(to_folder=True)
-    life.add_service("cache", "files")
-    life.deploy()
-    life.recover()
-
-
-@known(Promise.SERVICES, "deploy")
-def rename_a_service_back(life: Life) -> None:
-    add_migration(life)
-    life.stop_service("db")
-    life.rename("db", "store")
-    life.deploy()
-    life.rename("store", "db")
-    life.deploy()
-
-
-@known(Promise.SERVICES, "start")
-def leave_out_the_stopped_owner_of_a_shared_volume(life: Life) -> None:
-    add_migration(life)
-    life.stop()
-    del life.file["db"]
-    life.deploy()
-    life.start()
-
-
-@known(Promise.RESULT, "restore --only")
-def restore_one_volume_of_a_renamed_service(life: Life) -> None:
-    life.back_up()
-    life.stop_service("db")
-    life.rename("db", "store")
-    life.deploy()
-    life.restore_data(life.backups[0])
 
 
 @pytest.mark.parametrize("row", KNOWN, ids=lambda row: f"{KNOWN[row].__name__}-{row[0].name}")

@@ -111,6 +111,8 @@ class Instance(msgspec.Struct, frozen=True):
         versions: For each service, the definition of each version that its workload has or can go back to.
         done: The id of the run of each job that last succeeded on its data.
         abandoned: The jobs whose latest run belongs to a deployment that was taken back.
+        volumes: For each volume of the whole app, the name on nodes under which it is stored. It stays when
+            the service that had this name is renamed or removed.
     """
 
     instance_id: InstanceId
@@ -121,6 +123,7 @@ class Instance(msgspec.Struct, frozen=True):
     versions: dict[str, dict[int, int]] = {}
     done: dict[str, str] = {}
     abandoned: tuple[str, ...] = ()
+    volumes: dict[str, str] = {}
 
 
 class Purpose(enum.StrEnum):
@@ -144,6 +147,7 @@ class Aim(msgspec.Struct, frozen=True, omit_defaults=True):
         base: The target from which it goes back. The change is refused if the instance has another one.
         trial: The deployment that has failed.
         failure: Why it has.
+        volumes: The volumes of the whole app that are new, as the instance records them.
     """
 
     purpose: Purpose = Purpose.DEPLOY
@@ -154,3 +158,4 @@ class Aim(msgspec.Struct, frozen=True, omit_defaults=True):
     base: Target | None = None
     trial: Trial | None = None
     failure: str = ""
+    volumes: dict[str, str] = {}

@@ -75,7 +75,8 @@ def retarget(app: App, instance: Instance, aim: Aim, applied: Applied) -> tuple[
         job: run for job, run in instance.done.items() if job in target.services and job not in aim.undone
     }
     abandoned = tuple(job for job in instance.abandoned if job in target.services)
-    instance = replace(instance, target=target, done=done, abandoned=abandoned)
+    volumes = instance.volumes | aim.volumes
+    instance = replace(instance, target=target, done=done, abandoned=abandoned, volumes=volumes)
     if aim.purpose is Purpose.DEPLOY:
         return _begin_trial(app, instance, overlay(applied.before, aim.unproven), applied)
     if aim.purpose is Purpose.GIVE_UP:

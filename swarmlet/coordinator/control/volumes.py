@@ -14,6 +14,7 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.scheduling.volume_affinity import at_home
 from swarmlet.coordinator.state.backup_folders import backup_node_state, is_backup_damaged
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import list_users
 from swarmlet.coordinator.state.lost_volumes import Loss, error_of, losses, outdated_with
 from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import known_on, volumes_of
@@ -179,7 +180,8 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
         for volume in spec.volumes:
             if key_of(spec, record.replica, volume) == kept.key:
                 used_by, limit = record.assignment_id, volume.size_mb
-    owner = find_owner(cluster, kept.workload, kept.name)
+    user = next((row.spec for row in list_users(cluster.whole, kept.key) if not row.rollout.dropped), None)
+    owner = user or find_owner(cluster, kept.workload, kept.name)
     app, service = (owner.app, owner.own_name) if owner and owner.app else ("", "")
     backup_node = backup_node_state(cluster, kept)
     is_removed = backup_node in PAST

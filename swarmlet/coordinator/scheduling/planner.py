@@ -60,7 +60,7 @@ from swarmlet.coordinator.scheduling.replica_steps import (
     judge,
     patience,
 )
-from swarmlet.coordinator.scheduling.shared_volumes import SharedVolumes
+from swarmlet.coordinator.scheduling.shared_volumes import SharedVolumes, awaits_writer
 from swarmlet.coordinator.scheduling.successors import Successors, may_fall_back
 from swarmlet.coordinator.scheduling.updates import application_order
 from swarmlet.coordinator.scheduling.updates.application_revert import revert_of
@@ -79,8 +79,8 @@ from swarmlet.model.workload import OnPartition, own_ports
 
 #: Most replicas of one decision whose whole score table is kept.
 _TABLES = 16
-#: Seconds until the workloads of an application are planned again after its deployment was taken back.
-_AFTER_REVERT_S = 0.05
+#: Seconds until a workload is planned again whose deployment is taken back, or whose volumes are not free.
+_SOON_S = 0.05
 
 #: Epochs that a workload skips after a restore of the cluster.
 _RESTORED_EPOCHS = 100
@@ -226,8 +226,8 @@ class _Planner:
         self.judged += 1
         if replicas.seeking:
             self._sought[workload.workload_id] = frozenset(replicas.seeking)
-        if self._goes_back(workload):
-            self._wake_after(_AFTER_REVERT_S, workload.workload_id)
+        if self._goes_back(workload) or awaits_writer(self._cluster, workload):
+            self._wake_after(_SOON_S, workload.workload_id)
             return
         if workload.stopping:
             for record in replicas.latest.values():

@@ -8,9 +8,12 @@ from typing import NamedTuple
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.model.membership import NodeState
 from swarmlet.model.records import InstanceId, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
-from swarmlet.model.volumes import owners
+from swarmlet.model.volumes import Key, key_of, owners
+from swarmlet.model.workload import WorkloadSpec
 
 #: A workload and the number of one of its replicas.
 Member = tuple[WorkloadRecord, int]
@@ -48,6 +51,27 @@ def why_split(cluster: ClusterState, rows: Iterable[WorkloadRecord]) -> str:
                 " (see stratoswarm volume ls), and deploy again"
             )
     return ""
+
+
+def awaits_writer(cluster: ClusterState, row: WorkloadRecord) -> bool:
+    """Return whether a new workload has to wait: a stopped one may still write to its volumes."""
+    if row.stopping or not row.spec.keeps_volumes or cluster.latest(row.workload_id):
+        return False
+    keys, ids = _list_written(row.spec), cluster.names.named(row.spec.name)
+    stopped = (
+        one
+        for one in map(cluster.workloads.__getitem__, ids | cluster.names.of_instance(row.instance))
+        if one.stopping
+    )
+    writers = (one for one in stopped if one.workload_id in ids or keys & _list_written(one.spec))
+    records = (
+        record for one in writers for record in cluster.of_workload(one.workload_id) if is_live(record)
+    )
+    return any(cluster.nodes[record.node_uid].state is NodeState.READY for record in records)
+
+
+def _list_written(spec: WorkloadSpec) -> set[Key]:
+    return {key_of(spec, 0, volume) for volume in spec.volumes if not volume.read_only}
 
 
 class Shared(NamedTuple):

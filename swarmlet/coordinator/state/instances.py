@@ -8,6 +8,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from swarmlet.model.records import InstanceId, WorkloadRecord
+from swarmlet.model.volumes import Key, key_of
+from swarmlet.model.workload import ends_by_itself
 
 if TYPE_CHECKING:
     from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -39,6 +41,14 @@ def find_latest(cluster: ClusterState, instance_id: InstanceId, service: str) ->
     """Return the latest workload of one service."""
     instance = cluster.apps.instances.get(instance_id)
     return cluster.workloads.get(instance.workloads.get(service, "")) if instance else None
+
+
+def list_users(cluster: ClusterState, key: Key) -> list[WorkloadRecord]:
+    """Return the latest workloads of an app that mount one of its volumes; services come before jobs."""
+    holder = cluster.apps.find_holder(key[0])
+    rows = list_latest(cluster, cluster.apps.find_instance(holder.app)) if holder else ()
+    users = (row for row in rows if any(key_of(row.spec, key[1], one) == key for one in row.spec.volumes))
+    return sorted(users, key=lambda row: (bool(row.rollout.dropped), ends_by_itself(row.spec)))
 
 
 def is_renamed(cluster: ClusterState, row: WorkloadRecord) -> bool:

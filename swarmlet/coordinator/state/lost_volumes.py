@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import list_users
 from swarmlet.coordinator.state.replicas import lacks_volume
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.membership import PAST
@@ -166,8 +167,9 @@ def _loss_on_node(cluster: ClusterState, key: Key, node_uid: str) -> Loss | None
 
 
 def last_record(cluster: ClusterState, key: Key) -> AssignmentRecord | None:
-    """Return the newest assignment of the replica that owns a volume, of any workload of its name."""
-    records = (cluster.latest(workload_id).get(key[1]) for workload_id in cluster.names.named(key[0]))
+    """Return the newest assignment of a replica that owns a volume, or mounts it in the owner's place."""
+    ids = {*cluster.names.named(key[0]), *(row.workload_id for row in list_users(cluster, key))}
+    records = (cluster.latest(workload_id).get(key[1]) for workload_id in sorted(ids))
     with_volumes = (
         record
         for record in records

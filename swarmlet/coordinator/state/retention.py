@@ -64,7 +64,8 @@ def spent(cluster: ClusterState, now_ms: int) -> Spent:
 def _owners_of_volumes(cluster: ClusterState) -> set[str]:
     """Return the workloads by which applications hold the names under which nodes have volumes."""
     owners: set[str] = set()
-    for name in cluster.homes.workloads():
+    deployed = (one for one in cluster.apps.instances.values() if one.target.services)
+    for name in cluster.homes.workloads().union(*(one.volumes.values() for one in deployed)):
         rows = [cluster.workloads[item] for item in cluster.names.named(name)]
         newest = max(
             (row for row in rows if row.spec.keeps_volumes),

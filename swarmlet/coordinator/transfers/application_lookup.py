@@ -6,6 +6,8 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_latest
@@ -17,8 +19,8 @@ from swarmlet.model.membership import PAST
 from swarmlet.model.names import to_node_name
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
-from swarmlet.model.volumes import Kept
-from swarmlet.model.workload import WorkloadSpec
+from swarmlet.model.volumes import Kept, Key, key_of, owners
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
 
 class Application(NamedTuple):
@@ -53,7 +55,7 @@ def node_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> No
     if home := home_of(cluster, workload, replica):
         return home
     if is_earlier_run(cluster, workload):  # its volumes may have moved since
-        return home_for(cluster, [(workload.spec.name, replica)])
+        return home_for(cluster, [(workload.spec.name, replica), *owners(workload.spec, replica)])
     record = cluster.latest(workload.workload_id).get(replica)
     node = None if record is None or not workload.spec.together else cluster.nodes.get(record.node_uid)
     return None if node is None or node.state in PAST else node
@@ -71,27 +73,43 @@ def owner_of(spec: WorkloadSpec, replica: int, place: int | str) -> Owner:
     return Owner(spec.name, replica, f"volumes/{spec.own_name}/{place}")
 
 
+def list_owners(application: Application) -> Iterator[tuple[WorkloadRecord, int, Owner]]:
+    """Yield the volumes of an application as its backups name them, each with a replica that has them.
+
+    A volume whose owner has no replica is named after the first replica that mounts it. A daemon has its
+    volumes on each node, whose name takes the place of the 0 here.
+    """
+    replicas = [
+        (row, number, owner_of(row.spec, number, rank))
+        for row in application.workloads
+        for rank, number in enumerate((0,) if row.spec.mode is Mode.DAEMON else row.numbers)
+    ]
+    yield from replicas
+    copied: set[tuple[str, int] | Key] = {(owner.workload, owner.replica) for _, _, owner in replicas}
+    for row, number, owner in sorted(replicas, key=lambda one: ends_by_itself(one[0].spec)):
+        for key in (key_of(row.spec, number, volume) for volume in row.spec.volumes):
+            if copied.isdisjoint((key[:2], key)):
+                copied.add(key)
+                yield row, number, Owner(key[0], key[1], owner.tree, only=key[2])
+
+
 def owners_by_node(cluster: ClusterState, application: Application) -> dict[str, tuple[Owner, ...]]:
     """Return the replicas of an application that may have volumes, by the uids of their nodes."""
-    owners: defaultdict[str, list[Owner]] = defaultdict(list)
-    for workload in application.workloads:
-        for node_uid, owner in _owners(cluster, workload):
-            owners[node_uid].append(owner)
-    return {node_uid: tuple(found) for node_uid, found in owners.items()}
+    by_node: defaultdict[str, list[Owner]] = defaultdict(list)
+    for row, number, owner in list_owners(application):
+        if row.spec.mode is Mode.DAEMON:
+            for node_uid in cluster.homes.last_used(owner.workload, 0):
+                tree = owner_of(row.spec, 0, ON_NODE + cluster.nodes[node_uid].name).tree
+                by_node[node_uid].append(replace(owner, tree=tree))
+        elif node := node_of(cluster, row, number):
+            by_node[node.node_uid].append(owner)
+    return {node_uid: tuple(found) for node_uid, found in by_node.items()}
 
 
-def _owners(cluster: ClusterState, workload: WorkloadRecord) -> Iterator[tuple[str, Owner]]:
-    spec = workload.spec
-    if spec.mode is Mode.DAEMON:
-        for node_uid in cluster.homes.last_used(spec.name, 0):
-            yield node_uid, owner_of(spec, 0, ON_NODE + cluster.nodes[node_uid].name)
-        return
-    for rank, replica in enumerate(workload.numbers):
-        if node := node_of(cluster, workload, replica):
-            yield node.node_uid, owner_of(spec, replica, rank)
-
-
-def volumes_on(node: NodeRecord, owners: Iterable[Owner]) -> list[Kept]:
+def volumes_on(node: NodeRecord, replicas: Iterable[Owner]) -> list[Kept]:
     """Return the volumes of some replicas that a node has reported."""
-    replicas = {(owner.workload, owner.replica) for owner in owners}
-    return [volume for volume in volumes_of(node) if volume.key[:2] in replicas]
+    by_replica = defaultdict[tuple[str, int], list[Owner]](list)
+    for owner in replicas:
+        by_replica[owner.workload, owner.replica].append(owner)
+    volumes = volumes_of(node)
+    return [one for one in volumes if any(owner.has(one.key) for owner in by_replica.get(one.key[:2], ()))]

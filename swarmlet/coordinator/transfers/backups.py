@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from typing import Final
@@ -31,6 +31,7 @@ from swarmlet.link.stream_targets import (
     BackupsTarget,
     ExportTarget,
     MarkTarget,
+    Owner,
     ReceiveTarget,
     Written,
 )
@@ -51,7 +52,7 @@ from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.sizes import amount
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.volumes import Verified, key_of
+from swarmlet.model.volumes import Verified
 from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
 from swarmlet.model.workload import keeps_running
 
@@ -72,7 +73,8 @@ def backup_warnings(cluster: ClusterState, application: Application) -> tuple[Wa
     """Return a sentence for each thing that a backup lacks."""
     owners = owners_by_node(cluster, application)
     warnings: list[WarningText] = []
-    copied = {(owner.workload, owner.replica) for on_node in owners.values() for owner in on_node}
+    every = [owner for on_node in owners.values() for owner in on_node]
+    copied = {volume.key for node in cluster.nodes.values() for volume in volumes_on(node, every)}
     first = application.workloads[0]
     ids = cluster.names.of_instance(first.instance) or {first.workload_id}
     own_names = {row.spec.name: row.spec.own_name for row in map(cluster.workloads.__getitem__, ids)}
@@ -80,7 +82,7 @@ def backup_warnings(cluster: ClusterState, application: Application) -> tuple[Wa
         f"{own_names[volume.workload]}/{volume.name}{f' of replica {volume.replica}' * bool(volume.replica)}"
         for node in cluster.nodes.values()
         for volume in volumes_of(node)
-        if volume.workload in own_names and volume.key[:2] not in copied
+        if volume.workload in own_names and volume.key not in copied
     }
     if left_out:
         warnings.append(
@@ -131,15 +133,6 @@ def stopped_with_data(cluster: ClusterState, application: Application) -> list[s
 
 def why_incomplete(cluster: ClusterState, replicas: Iterable[tuple[WorkloadRecord, int]]) -> str:
     """Return which volume of some replicas cannot be copied; a copy without it must not pass for whole."""
-    replicas = list(replicas)
-    copied = {(row.spec.name, number) for row, number in replicas}
-    for row, number in replicas:
-        for volume in row.spec.volumes:
-            if volume.of and key_of(row.spec, number, volume)[:2] not in copied:
-                return (
-                    f"{volume.name} belongs to {volume.of}, which is stopped or has no replica: deploy that"
-                    " workload"
-                )
     loss = next(filter(None, (loss_of(cluster, row, number) for row, number in replicas)), None)
     if loss is None:
         return ""
@@ -179,9 +172,21 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
                 node=node.name,
                 detail="the node is offline, so its volumes cannot be backed up",
             )
+        _refuse_namesakes(node, on_node)
         target = ExportTarget(on_node, node.name, commands=_commands(cluster, application, node_uid))
         found[node.name] = steps.opener(node_uid, target)
     return found
+
+
+def _refuse_namesakes(node: NodeRecord, owners: Sequence[Owner]) -> None:
+    """Refuse a backup that would have two volumes of one service under one name."""
+    for owner in (one for one in owners if one.only):
+        own = volumes_on(node, [one for one in owners if one.tree == owner.tree and not one.only])
+        for volume in (one for one in own if one.name == owner.only):
+            raise invalid_request(
+                f"{owner.tree.split('/')[1]} has two volumes named {volume.name}, its own and the app's",
+                f"if its own is unused:  stratoswarm volume rm {volume.workload}/{volume.name}",
+            )
 
 
 def _commands(cluster: ClusterState, application: Application, node_uid: str) -> dict[str, tuple[str, ...]]:

@@ -81,7 +81,9 @@ async def description_of(steps: Steps, application: Application) -> AsyncIterato
     digests = frozenset().union(*map(content_of, specs), *(image.content for image in images))
     ran = await images_of(steps, application.workloads)
     idle = tuple(row.spec.own_name for row in application.workloads if row.is_scaled_to_zero)
-    deployment = msgspec.structs.replace(deployment_of(specs, ran.findings), idle=idle or msgspec.UNSET)
+    instance = steps.cluster.apps.instances.get(application.workloads[0].instance)
+    deployment = deployment_of(specs, ran.findings, instance.volumes if instance else {})
+    deployment = msgspec.structs.replace(deployment, idle=idle or msgspec.UNSET)
     done = list_done(steps.cluster, application)
     values = {DEPLOYMENT: deployment, IMAGES: pushed, IDENTITIES: ran.identities, DONE: done}
     texts = {name: msgspec.json.format(msgspec.json.encode(value)) + b"\n" for name, value in values.items()}

@@ -13,27 +13,35 @@ from swarmlet.coordinator.scheduling.colocation import members_of, total_of
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.shared_volumes import Member, groups_of, rows_of, why_split
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import list_latest
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.outdated_agents import why_outdated
-from swarmlet.coordinator.transfers.application_lookup import node_of, owner_of, volumes_on
+from swarmlet.coordinator.state.volume_locations import volumes_of
+from swarmlet.coordinator.transfers.application_lookup import home_for, node_of, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_incomplete, why_unreachable
 from swarmlet.coordinator.transfers.steps import Replica
 from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import Owner
+from swarmlet.model.backup_layout import VOLUMES
 from swarmlet.model.in_place import why_not_copied
 from swarmlet.model.membership import Availability, NodeState, start_or_recover
 from swarmlet.model.names import few
 from swarmlet.model.records import InstanceId, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
+from swarmlet.model.volumes import owners
 from swarmlet.model.workload import WorkloadSpec
 
 
 class Unit(NamedTuple):
-    """Replicas that can only move together, from the node ``source``; ``name`` is what users call them."""
+    """Replicas that can only move together, from the node ``source``; ``name`` is what users call them.
+
+    ``resting`` has the stopped and removed replicas of their app whose volumes go with them.
+    """
 
     name: str
     members: tuple[tuple[WorkloadRecord, int], ...]
     source: NodeRecord
+    resting: tuple[tuple[str, int], ...] = ()
 
     @property
     def replicas(self) -> tuple[Replica, ...]:
@@ -42,8 +50,12 @@ class Unit(NamedTuple):
 
     @property
     def owners(self) -> tuple[Owner, ...]:
-        """The replicas, as transfers name them."""
-        return tuple(owner_of(row.spec, number, number) for row, number in self.members)
+        """The replicas and the other owners of their volumes, as transfers name them."""
+        own = {(row.spec.name, number): owner_of(row.spec, number, number) for row, number in self.members}
+        others = {*self.resting}.union(
+            *(owners(row.spec, number) for row, number in self.members)
+        ) - own.keys()
+        return (*own.values(), *(Owner(*one, f"{VOLUMES}/{one[0]}/kept-{one[1]}") for one in sorted(others)))
 
 
 def unit_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> Unit | None:
@@ -57,8 +69,21 @@ def unit_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> Un
         for row, number in sorted(members, key=lambda it: not it[0].spec.volumes)
     )
     source = next(filter(None, nodes), None)
-    name = spec.app if any(row.spec.together for row, _ in members) else shown_name(cluster, spec)
-    return None if source is None else Unit(name, tuple(members), source)
+    if source is None:
+        return None
+    if not any(row.spec.together for row, _ in members):
+        return Unit(shown_name(cluster, spec), tuple(members), source)
+    return Unit(spec.app, tuple(members), source, _list_resting(cluster, workload.instance, source))
+
+
+def _list_resting(
+    cluster: ClusterState, instance_id: InstanceId, source: NodeRecord
+) -> tuple[tuple[str, int], ...]:
+    """Return the stopped replicas of an app whose newest data is on its node; they may run with it again."""
+    rows = (row for row in list_latest(cluster, instance_id) if row.stopping and row.spec.together)
+    names = {row.spec.name for row in rows if row.spec.mode is not Mode.DAEMON}
+    stored = {volume.key[:2] for volume in volumes_of(source) if volume.workload in names}
+    return tuple(sorted(one for one in stored if home_for(cluster, [one]) is source))
 
 
 def _together(cluster: ClusterState, instance_id: InstanceId) -> list[tuple[WorkloadRecord, int]]:

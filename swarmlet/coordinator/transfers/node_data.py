@@ -13,7 +13,12 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of, predecessors
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.volume_locations import known_on
-from swarmlet.coordinator.transfers.application_lookup import Application, application_of, node_of, owner_of
+from swarmlet.coordinator.transfers.application_lookup import (
+    Application,
+    application_of,
+    list_owners,
+    node_of,
+)
 from swarmlet.model import proxy_workload
 from swarmlet.model.membership import ONLINE, PAST
 from swarmlet.model.offsite import OFFSITE_APP, is_offsite
@@ -99,13 +104,12 @@ def _applications(cluster: ClusterState, rows: Iterator[WorkloadRecord]) -> list
 
 
 def _volumes(cluster: ClusterState, application: Application, node: NodeRecord) -> Iterator[tuple[str, Kept]]:
-    for row in application.workloads:
-        for rank, number in enumerate(row.numbers if row.spec.mode is not Mode.DAEMON else ()):
-            home, loss = node_of(cluster, row, number), loss_of(cluster, row, number)
-            if node.node_uid in {home and home.node_uid, loss and loss.node_uid}:
-                tree = owner_of(row.spec, number, rank).tree
-                own = (volume for volume in known_on(node) if volume.key[:2] == (row.spec.name, number))
-                yield from ((f"{tree}/{volume.name}", volume) for volume in own)
+    for row, number, owner in (
+        one for one in list_owners(application) if one[0].spec.mode is not Mode.DAEMON
+    ):
+        home, loss = node_of(cluster, row, number), loss_of(cluster, row, number)
+        if node.node_uid in {home and home.node_uid, loss and loss.node_uid}:
+            yield from ((f"{owner.tree}/{one.name}", one) for one in known_on(node) if owner.has(one.key))
 
 
 def backup_state(cluster: ClusterState, node: NodeRecord, app: AppOnNode, now_ms: int) -> str:

@@ -10,7 +10,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.transfers.application_lookup import home_for
 from swarmlet.coordinator.transfers.move_plans import choose_node
-from swarmlet.coordinator.transfers.restore_plans import current_workload, group_of
+from swarmlet.coordinator.transfers.restore_plans import current_workload, group_of, list_owning
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.in_place import sources_of
 from swarmlet.model.membership import ONLINE
@@ -35,7 +35,12 @@ def new_pins(
     nodes: dict[str, NodeRecord | None] = {}
     for key in sorted({(owner.workload, owner.replica) for owner in restored}):
         group = group_of(specs, key)
-        home = wanted or home_for(cluster, group) or nodes.get(key[0]) or _other_node(cluster, pool, group)
+        home = (
+            wanted
+            or home_for(cluster, list_owning(group))
+            or nodes.get(next(iter(group))[0])
+            or _other_node(cluster, pool, group)
+        )
         nodes |= dict.fromkeys((name for name, _ in group), home)
     for spec in specs:
         pinned = (node for node in cluster.nodes.values() if is_pinned_to(spec, node))

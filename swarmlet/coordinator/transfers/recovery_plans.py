@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -20,8 +21,8 @@ from swarmlet.model.offsite import OFFSITE_APP
 from swarmlet.model.pins import is_pinned_to, without_pins
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.spec import Mode
+from swarmlet.model.volumes import Key, key_of
 from swarmlet.model.workload import WorkloadSpec
-from swarmlet.transfer.backup_description import read_description
 from swarmlet.transfer.backup_parts import Summary
 from swarmlet.transfer.restore_choices import short_name
 
@@ -36,16 +37,50 @@ def why_left(app: AppOnNode, *, is_named: bool) -> str:
     return why_not_copied(app.specs)
 
 
-def why_unusable(app: AppOnNode, summary: Summary) -> str:
+class Contents(NamedTuple):
+    """The workloads of a backup under the names that they would get, and the volume of each of its trees."""
+
+    summary: Summary
+    specs: Sequence[WorkloadSpec]
+    keys: Mapping[str, Key]
+
+
+def why_unusable(cluster: ClusterState, app: AppOnNode, backup: Contents) -> str:
     """Return why a whole backup does not bring an application back; empty if it does.
 
-    Raises:
-        SwarmletError: Its description cannot be read.
+    It may lack the volumes that were added later, because its revision runs without them.
     """
-    if summary.manifest.name != app.application.name:
-        return f"{summary.file} is a backup of another app"
-    lacking = app.volumes.keys() - {tree.name for tree in read_description(summary).volumes}
-    return f"{summary.file} lacks {few(sorted(map(short_name, lacking)), 3)}" if lacking else ""
+    lacking = _list_lacking(app, backup)
+    if not _list_staying(cluster, app):
+        then, now = (
+            {key_of(spec, 0, one)[::2] for spec in specs for one in spec.volumes}
+            for specs in (backup.specs, app.specs)
+        )
+        names = {spec.name for spec in backup.specs}
+        # Only nodes know the volumes that images declare.
+        lacking = {
+            tree: key
+            for tree, key in lacking.items()
+            if key[::2] in then or (key[0] in names and key[::2] not in now)
+        }
+    return f"{backup.summary.file} lacks {few(sorted(map(short_name, lacking)), 3)}" if lacking else ""
+
+
+def _list_lacking(app: AppOnNode, backup: Contents) -> dict[str, Key]:
+    """Return the lost volumes that a backup does not have, by their trees."""
+    keys = {*backup.keys.values()}
+    return {tree: volume.key for tree, volume in app.volumes.items() if volume.key not in keys}
+
+
+def _list_staying(cluster: ClusterState, app: AppOnNode) -> list[str]:
+    """Return the volumes of an application that are not lost."""
+    trees = (
+        f"{owner.tree}/{volume.name}"
+        for uid, owners in owners_by_node(cluster, app.application).items()
+        for owner in owners
+        for volume in volumes_on(cluster.nodes[uid], [owner])
+    )
+    return sorted({short_name(tree) for tree in trees if tree not in app.volumes})
 
 
 def why_no_backup(cluster: ClusterState, app: AppOnNode) -> str:
@@ -107,28 +142,22 @@ def pins_for(app: AppOnNode, lost: NodeRecord, target: NodeRecord) -> dict[str, 
 
 
 def extent(
-    cluster: ClusterState, app: AppOnNode, summary: Summary, folder: str
+    cluster: ClusterState, app: AppOnNode, backup: Contents, folder: str
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return the volumes to restore, none for the whole backup, and notes on what that means."""
-    described = read_description(summary)
-    trees = (
-        f"{owner.tree}/{volume.name}"
-        for uid, owners in owners_by_node(cluster, app.application).items()
-        for owner in owners
-        for volume in volumes_on(cluster.nodes[uid], [owner])
-    )
-    staying = sorted({short_name(tree) for tree in trees if tree not in app.volumes})
-    if not staying and app.volumes.keys() == {tree.name for tree in described.volumes}:
-        images = {spec.own_name: spec.image for spec in app.specs}
-        earlier = (
-            one for one in described.deployment.workloads if images.get(one.name, one.image) != one.image
+    if staying := _list_staying(cluster, app):
+        lost = {volume.key for volume in app.volumes.values()}
+        note = (
+            f"{few(staying, 3)} is newer than the restored data, and is kept; to restore the whole app"
+            f" afterwards:  stratoswarm volume restore {backup.summary.file} --folder {folder} --replace"
         )
-        return (), tuple(f"{one.name} rolls back to the image {one.image}" for one in earlier)
-    note = (
-        f"{few(staying, 3)} is newer than the restored data, and is kept; to restore the whole app"
-        f" afterwards:  stratoswarm volume restore {summary.file} --folder {folder} --replace"
-    )
-    return tuple(tree.partition("/")[2] for tree in app.volumes), (note,) if staying else ()
+        return tuple(tree.partition("/")[2] for tree, key in backup.keys.items() if key in lost), (note,)
+    images = {spec.name: spec.image for spec in app.specs}
+    earlier = (spec for spec in backup.specs if images.get(spec.name, spec.image) != spec.image)
+    notes = [f"{spec.own_name} rolls back to the image {spec.image}" for spec in earlier]
+    if lacking := sorted(map(short_name, _list_lacking(app, backup))):
+        notes.append(f"{few(lacking, 3)} was added after this backup, and is not recovered")
+    return (), tuple(notes)
 
 
 def outcome(lost: NodeRecord, views: Sequence[RecoveryView]) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 
 from msgspec.structs import replace
 
@@ -13,7 +14,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import awaited_among
-from swarmlet.coordinator.state.instances import list_members
+from swarmlet.coordinator.state.instances import list_users
 from swarmlet.coordinator.state.outdated_agents import why_outdated
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.coordinator.transfers.application_lookup import home_for, owner_of, volumes_on
@@ -28,7 +29,7 @@ from swarmlet.model.names import few
 from swarmlet.model.pins import pin_of, without_pins
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
-from swarmlet.model.volumes import owners
+from swarmlet.model.volumes import Key, key_of, owners
 from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec
 
@@ -56,33 +57,24 @@ def owners_of(cluster: ClusterState, specs: Sequence[WorkloadSpec], trees: Itera
         rank, row = int(place[:6]) if place.isdecimal() else 0, current_workload(cluster, by_name[name])
         is_numbered = row is not None and place.isdecimal() and rank < len(row.numbers)
         owner = owner_of(by_name[name], row.numbers[rank] if row and is_numbered else rank, place)
-        # Another service may own a shared volume by now.
         mount = next((one for one in by_name[name].volumes if one.name == tree.rpartition("/")[2]), None)
-        found[tree] = replace(owner, workload=mount.of or owner.workload) if mount else owner
-    if len({*found.values()}) > len({owner.tree for owner in found.values()}):
-        detail = "the volumes of one service in the backup belong to several services now"
-        raise invalid_request(
-            detail, "restore them one by one with  --only,  or restore a copy with  --as NAME"
-        )
+        key = key_of(by_name[name], owner.replica, mount) if mount and mount.of else None
+        found[tree] = owner if key is None or owner.has(key) else Owner(key[0], key[1], owner.tree, key[2])
     return found
 
 
-def refuse_renamed(cluster: ClusterState, app: str, trees: Iterable[str]) -> None:
-    """Refuse to restore single volumes of a service that has left its app, if another one mounts them now.
+def list_keys(restored: Mapping[str, Owner]) -> dict[str, Key]:
+    """Return the volume that each tree of a restore replaces."""
+    return {tree: (one.workload, one.replica, tree.rpartition("/")[2]) for tree, one in restored.items()}
 
-    Raises:
-        SwarmletError: ``SWL-608``.
-    """
-    members = {row.spec.own_name: row.spec for row in list_members(cluster, cluster.apps.find_instance(app))}
-    for service, volume in ((tree.split("/")[1], tree.rpartition("/")[2]) for tree in trees):
-        users = [name for name, spec in members.items() if any(one.name == volume for one in spec.volumes)]
-        if users and service not in members:
-            detail = (
-                f"the backup has {volume} under {service}, but now {few(users, 3)} has a volume of that name"
-            )
-            raise invalid_request(
-                detail, f"omit  --only  to restore {service} too, and deploy your file again"
-            )
+
+def list_affected(
+    cluster: ClusterState, specs: Sequence[WorkloadSpec], restored: Mapping[str, Owner]
+) -> list[WorkloadRecord]:
+    """Return the unstopped workloads in the place of those of a backup, and other users of its volumes."""
+    users = (row for key in list_keys(restored).values() for row in list_users(cluster, key))
+    rows = (*filter(None, (current_workload(cluster, spec) for spec in specs)), *users)
+    return [*{row.workload_id: row for row in rows if not row.stopping}.values()]
 
 
 def refuse_present(
@@ -102,7 +94,7 @@ def refuse_present(
     present = [
         (f"{owner.tree}/{volume.name}", volume, node)
         for node in cluster.nodes.values()
-        for owner in {owner.tree: owner for owner in restored.values()}.values()
+        for owner in dict.fromkeys(restored.values())
         if _may_be_on(owner, node)
         for volume in volumes_on(node, [owner])
         if volume.used_ms and (not only or f"{owner.tree}/{volume.name}" in restored)
@@ -167,7 +159,7 @@ def nodes_for(
             continue
         if key not in chosen:
             group = group_of(specs, key)
-            chosen |= dict.fromkeys(group, _node_for(cluster, pool, group, wanted))
+            chosen |= dict.fromkeys(list_owning(group), _node_for(cluster, pool, group, wanted))
         nodes[tree] = chosen[key]
     for tree, node in nodes.items():
         if reason := why_unreachable(cluster, node) or why_outdated(cluster, node):
@@ -188,12 +180,12 @@ def refuse_parting(
     Raises:
         SwarmletError: ``SWL-608``.
     """
-    keys = {(owner.workload, owner.replica, tree.rpartition("/")[2]) for tree, owner in restored.items()}
+    keys = {*list_keys(restored).values()}
     for tree, node in nodes.items():
         owner = restored[tree]
         if owner.tree.rpartition("/")[2].startswith(ON_NODE):
             continue
-        group = group_of(specs, (owner.workload, owner.replica))
+        group = list_owning(group_of(specs, (owner.workload, owner.replica)))
         staying = {
             volume.key: other.name
             for other in sorted(cluster.nodes.values(), key=lambda other: other.node_uid == node.node_uid)
@@ -236,14 +228,20 @@ def describe_reruns(jobs: Iterable[WorkloadSpec]) -> Iterator[str]:
 
 
 def group_of(specs: Sequence[WorkloadSpec], key: tuple[str, int]) -> dict[tuple[str, int], WorkloadSpec]:
-    """Return a replica with those that have to be on its node."""
-    own = next(spec for spec in specs if spec.name == key[0])
-    return {key: own} | {
-        (spec.name, number): spec
-        for spec in specs
-        for number in range(spec.replicas)
-        if (own.together and spec.together) or owners(spec, number) & {key, *owners(own, key[1])}
+    """Return the replica that owns or mounts the volumes under a name, with those that have to be there."""
+    replicas = {(spec.name, number): spec for spec in specs for number in range(spec.replicas)}
+    users = ((one, spec) for one, spec in replicas.items() if key in owners(spec, one[1]))
+    first, own = next(chain(((key, spec) for spec in specs if spec.name == key[0]), users))
+    return {first: own} | {
+        one: spec
+        for one, spec in replicas.items()
+        if (own.together and spec.together) or owners(spec, one[1]) & {key, *owners(own, first[1])}
     }
+
+
+def list_owning(group: Mapping[tuple[str, int], WorkloadSpec]) -> set[tuple[str, int]]:
+    """Return some replicas, and all others under whose names their volumes are stored."""
+    return {*group}.union(*(owners(spec, number) for (_, number), spec in group.items()))
 
 
 def _node_for(
@@ -252,7 +250,7 @@ def _node_for(
     group: Mapping[tuple[str, int], WorkloadSpec],
     wanted: NodeRecord | None,
 ) -> NodeRecord:
-    home = home_for(cluster, group)
+    home = home_for(cluster, list_owning(group))
     if home is not None and wanted in (None, home):
         return home
     node = choose_node(cluster, pool, group.values(), [] if wanted is None else [f"name=={wanted.name}"])
@@ -275,7 +273,11 @@ def followers(rows: Iterable[WorkloadRecord], places: Mapping[str, Iterable[Owne
     """Return the node for each replica that has restored volumes, shares one, or runs together with one."""
     homes = {(owner.workload, owner.replica): uid for uid, on_node in places.items() for owner in on_node}
     movable = [row for row in rows if row.spec.mode is not Mode.DAEMON]
-    together = [(row.spec.name, number) for row in movable if row.spec.together for number in row.numbers]
+    together = sorted(
+        list_owning(
+            {(row.spec.name, n): row.spec for row in movable if row.spec.together for n in row.numbers}
+        )
+    )
     nodes = {}
     for row in movable:
         for number in row.numbers:

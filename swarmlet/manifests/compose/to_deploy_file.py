@@ -47,9 +47,9 @@ class Converted(NamedTuple):
 
     ``secrets`` has, by their names in the cluster, the secrets whose values come from here; ``builds``, by
     workload, the images that are built here; ``asks`` what owners of devices have to allow;
-    ``volumes`` the names of the volumes that belong to the whole project; ``spare`` and ``shared_later`` as
-    in ``volumes.Placed``; ``unquoted`` as in ``DeployRequest``; ``implied``, by workload, the domains that
-    labels for other proxies ask for, which no deploy file can hold.
+    ``volumes`` the first user of each volume of the whole project; ``spare`` and ``shared_later`` as in
+    ``volumes.Placed``; ``unquoted`` and ``omitted`` as in ``DeployRequest``; ``implied``, by workload, the
+    domains that labels for other proxies ask for, which no deploy file can hold.
     """
 
     root: Value
@@ -58,11 +58,12 @@ class Converted(NamedTuple):
     secrets: Mapping[str, Value] = MappingProxyType({})
     builds: Mapping[str, Build] = MappingProxyType({})
     asks: Sequence[Ask] = ()
-    volumes: tuple[str, ...] = ()
+    volumes: Mapping[str, str] = MappingProxyType({})
     spare: Mapping[Fault, bool] = MappingProxyType({})
     unquoted: Mapping[str, tuple[str, ...]] = MappingProxyType({})
     implied: Mapping[str, tuple[Domain, ...]] = MappingProxyType({})
     shared_later: tuple[FolderCopy, ...] = ()
+    omitted: tuple[str, ...] = ()
 
     @property
     def is_privileged(self) -> bool:
@@ -198,6 +199,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         unquoted={to_node_name(name) or name: one.unquoted for name, one in readers.items() if one.unquoted},
         implied={to_node_name(name) or name: domains for name, domains in implied.items()},
         shared_later=shared_later,
+        omitted=tuple(filter(None, map(to_node_name, sorted({*services, *unwanted} - running.keys())))),
     )
 
 

@@ -134,7 +134,10 @@ def deployment(namespace: str, results: Iterable[Converted]) -> DeployRequest:
                 volumes.append(volume if owner in names else replace(volume, of=owner, per_replica=UNSET))
             workloads.append(replace(workload, volumes=tuple(volumes)))
     return DeployRequest(
-        app=app_of(namespace), workloads=tuple(workloads), app_volumes=tuple(owners) or UNSET
+        app=app_of(namespace),
+        workloads=tuple(workloads),
+        app_volumes=tuple(owners) or UNSET,
+        volume_owners=owners or UNSET,
     )
 
 

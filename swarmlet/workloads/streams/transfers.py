@@ -260,9 +260,8 @@ class Transfers:
         return losses
 
     async def _mark(self, target: MarkTarget) -> None:
-        owners = {(owner.workload, owner.replica) for owner in target.owners}
         for volume in self._volumes.kept():
-            if volume.key[:2] in owners:
+            if any(owner.has(volume.key) for owner in target.owners):
                 await asyncio.to_thread(
                     self._volumes.mark, volume.key, target.backed_up_ms, target.verified, target.used_ms
                 )

@@ -121,8 +121,7 @@ class Exporter:
             (owner, kept.key, stored)
             for owner in owners
             for kept in self._volumes.kept()
-            if kept.key[:2] == (owner.workload, owner.replica)
-            and ((stored := self._volumes.stored(kept.key)) or kept.lost)
+            if owner.has(kept.key) and ((stored := self._volumes.stored(kept.key)) or kept.lost)
         ]
         in_engine, volumes = [stored.engine for _, _, stored in found if stored and stored.engine], []
         async with contextlib.AsyncExitStack() as reading:

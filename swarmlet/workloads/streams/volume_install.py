@@ -194,7 +194,8 @@ def _items(source: Source, wanted: Tree, note: bytearray, *, is_last: bool) -> I
 
 def _key_of(tree: Tree, owners: Iterable[Owner]) -> Key:
     path, _, name = tree.name.rpartition("/")
-    found = (Kept(owner.workload, owner.replica, name) for owner in owners if owner.tree == path)
-    for volume in plain(found, 0):
+    fitting = (owner for owner in owners if owner.tree == path and owner.only in {"", name})
+    owner = max(fitting, key=lambda one: one.only, default=None)
+    for volume in plain([Kept(owner.workload, owner.replica, name)] if owner else (), 0):
         return volume.key
     raise error(Code.TRANSFER_FAILED, detail=f"{tree.name[:200]!r} is not a volume of the app")

@@ -187,8 +187,17 @@ class Life:
         self._perform(Operation("rm", words, lambda app: [app.remove(with_volumes=with_volumes)]))
 
     def move(self) -> None:
-        words = ("migrate", "shop", "--to", _find_other(self.find_node()))
-        self._perform(Operation("migrate", words, jobs=self._list_jobs()))
+        """Move the app; what a recovery or a restore has left on the other node is deleted first."""
+        node = _find_other(self.find_node())
+        for one in self._list_volumes() if self.is_calm else ():
+            if one["leftover"] and one["node"] == node:
+                self.world.run_well(
+                    "volume", "rm", f"{one['workload']}/{one['name']}", "--node", node, "--yes"
+                )
+        self._perform(Operation("migrate", ("migrate", "shop", "--to", node), jobs=self._list_jobs()))
+
+    def _list_volumes(self) -> list[dict]:
+        return json.loads(self.world.run_well("volume", "ls", "--app", "shop", "-q", "-o", "json"))["items"]
 
     def back_up(self, *, to_folder: bool = False) -> None:
         place = ("--folder", "backups") if to_folder else (f"{next(self._numbers)}.tar",)

@@ -104,6 +104,8 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
         "app": Class.APPLICATION,
         "new_secrets": Class.SECRET,
         "app_volumes": Class.NEIGHBOUR,
+        "volume_owners": Class.NEIGHBOUR,
+        "omitted": Class.NEIGHBOUR,
         "unquoted": Class.NEIGHBOUR,
     },
     requests.MigrateRequest: {"node": Class.NODE},

@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.deployments import project_volumes
+from swarmlet.coordinator.control.deployments.app_volumes import (
+    list_app_volumes,
+    list_unrecorded,
+    mount_stored,
+)
+from swarmlet.coordinator.control.deployments.renames import find_renames
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.feasibility.filters import unmet
 from swarmlet.coordinator.scheduling.colocation import (
@@ -31,6 +36,7 @@ from swarmlet.errors import Code, error, invalid_request
 from swarmlet.manifests.shared_volumes import with_owners
 from swarmlet.model.names import few
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.requests import DeployRequest
 from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec
 
@@ -40,37 +46,42 @@ _SPREAD: Final = (
 )
 
 
-def in_application(
-    cluster: ClusterState,
-    app: str,
-    specs: Iterable[WorkloadSpec],
-    volumes: Collection[str] = (),
-    *,
-    prune: bool = False,
-) -> list[WorkloadSpec]:
-    """Return the workloads of an application with names that are unique in the cluster.
+class Layout(NamedTuple):
+    """The workloads of a deployment, as the cluster stores them.
+
+    Attributes:
+        specs: The workloads.
+        renamed: The new name of each service that one of them renames.
+        volumes: The volumes of the whole app that its instance has yet to record.
+    """
+
+    specs: list[WorkloadSpec]
+    renamed: Mapping[str, str] = {}
+    volumes: Mapping[str, str] = {}
+
+
+def lay_out(cluster: ClusterState, request: DeployRequest, specs: Iterable[WorkloadSpec]) -> Layout:
+    """Give the workloads of a request their names on nodes, and the stored volumes of their app.
 
     They do not run together if earlier versions left their data on several nodes: no data moves by itself.
-    ``volumes`` belong to the whole application, and keep their data whichever workloads mount them. With
-    ``prune`` it has no other workloads.
     """
-    requested = list(specs)
+    requested, app = list(specs), request.app
     if not app:
         for spec in requested:
             refuse_name_of_app(cluster, spec)
-        return requested
+        return Layout(requested)
     requested = _with_replicas_of_mains(cluster, app, requested)
     for spec in requested:
         refuse_lost_name(cluster.whole, app, spec.name)
     names = {spec.name: unique_name(cluster.whole, app, spec.name) for spec in requested}
+    volumes = list_app_volumes(cluster, request, requested)
+    renames = find_renames(cluster, request, {names[spec.name]: spec for spec in requested}, volumes)
     homes = _homes(cluster, app, [spec.name for spec in requested if spec.together])
-    is_spread = len({uid for uid, row, _ in homes if not prune or row.spec.own_name in names}) > 1
-    named = _named(cluster, app, requested, names, is_spread=is_spread)
-    if taken := project_volumes.heirs(cluster.whole, named, volumes):
-        named = _named(cluster, app, requested, names | taken, is_spread=is_spread)
-    project_volumes.refuse_orphans(cluster.whole, named, volumes)
-    project_volumes.refuse_running(cluster.whole, names, taken)
-    return named
+    is_spread = len({uid for uid, row, _ in homes if not request.prune or row.spec.own_name in names}) > 1
+    named = _named(cluster, app, requested, {**names, **renames.names}, is_spread=is_spread)
+    named = mount_stored(named, volumes)
+    instance = cluster.apps.instances.get(cluster.apps.find_instance(app))
+    return Layout(named, renames.services, list_unrecorded(instance, named, volumes))
 
 
 def _with_replicas_of_mains(

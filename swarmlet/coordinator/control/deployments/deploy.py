@@ -27,7 +27,8 @@ from swarmlet.coordinator.control.deployments import (
     volume_users,
 )
 from swarmlet.coordinator.control.deployments.applications import (
-    in_application,
+    Layout,
+    lay_out,
     limited_neighbours,
     pool_of,
     refuse_limited_neighbours,
@@ -55,7 +56,6 @@ from swarmlet.coordinator.control.deployments.plans import Occasion, Plan
 from swarmlet.coordinator.control.deployments.resuming import list_resumed
 from swarmlet.coordinator.control.deployments.store_command import make_command, steer_of
 from swarmlet.coordinator.control.deployments.unasked_changes import (
-    Prepared,
     keep_finished_jobs,
     spell_variables,
 )
@@ -160,7 +160,8 @@ async def planned(
     if found is None:
         found = await _found(context, request, requested)
     now_ms = context.now_ms()
-    completed, warnings = await _completed(context, request, requested, replicas, is_trial=request.dry_run)
+    layout, warnings = await _completed(context, request, requested, replicas, is_trial=request.dry_run)
+    completed = layout.specs
     if request.app and request.workloads and not request.prune:
         refuse_limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
     if not request.privileged:
@@ -171,7 +172,9 @@ async def planned(
     warnings += () if request.prune else tuple(domain_claims.closed_paths(cluster, request.app, completed))
     specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
     specs = await _with_stored_images(context, specs, occasion.stored) if occasion.stored else specs
-    diffs = differences(cluster, request.app, idle.kept(cluster, request, specs), prune=request.prune)
+    diffs = differences(
+        cluster, request.app, idle.kept(cluster, request, specs), layout.renamed, prune=request.prune
+    )
     diffs = tuple(map(_without_waiting, diffs)) if occasion.is_held else diffs
     jobs = decide_jobs(cluster, request.app, _with_leaving(cluster, request.app, diffs, occasion), occasion)
     diffs = tuple(with_dependents(cluster, request.app, jobs.diffs))
@@ -190,6 +193,7 @@ async def planned(
         await refuse_missing(context, [diff.spec for diff in diffs if diff.change in NEW])
     by_name = {diff.spec.name: workload_id for diff, workload_id in zip(diffs, ids, strict=False)}
     released = domain_claims.released(cluster, request)
+    aim = replace(occasion.aim, undone=tuple(sorted(jobs.undone)), volumes={**layout.volumes})
     return Plan(
         request,
         diffs,
@@ -200,7 +204,7 @@ async def planned(
         copies=copies,
         resumed=await list_resumed(context, diffs, by_name, occasion),
         inherited=frozenset(jobs.inherited),
-        occasion=occasion._replace(aim=replace(occasion.aim, undone=tuple(sorted(jobs.undone)))),
+        occasion=occasion._replace(aim=aim),
     )
 
 
@@ -238,6 +242,7 @@ def _with_leaving(
         if row.spec.own_name not in target.services
     )
     leaving = {row.spec.own_name: Difference(Change.REMOVE, row.spec, row) for row in rows}
+    leaving |= {diff.spec.own_name: diff for diff in diffs if diff.change is Change.REMOVE}
     return [*(diff for diff in diffs if diff.spec.own_name not in leaving), *leaving.values()]
 
 
@@ -346,9 +351,14 @@ async def checked_specs(context: Context, request: DeployRequest) -> list[Worklo
     """Return the workloads that a request would deploy, or its refusal, wherever they would run."""
     requested = _specs(request, [secrets.token_hex(8) for _ in request.workloads])
     time_zones.refuse_unknown(requested)
-    specs, _ = await _completed(context, replace(request, prune=False), requested, is_trial=True)
-    differences(context.services.cluster, request.app, specs, prune=False)
-    return specs
+    layout, _ = await _completed(context, replace(request, prune=False), requested, is_trial=True)
+    differences(context.services.cluster, request.app, layout.specs, layout.renamed, prune=False)
+    return layout.specs
+
+
+def name_specs(cluster: ClusterState, request: DeployRequest) -> list[WorkloadSpec]:
+    """Return the workloads of a request with their names on nodes and their volumes; check nothing else."""
+    return lay_out(cluster, request, _specs(request, [""] * len(request.workloads))).specs
 
 
 async def _errands(
@@ -356,8 +366,8 @@ async def _errands(
 ) -> list[PullTask]:
     """Return the images that nodes fetch before a deployment; refuse what the deployment would."""
     cluster = context.services.cluster
-    specs, _ = await _completed(context, request, requested, is_trial=True)
-    diffs = differences(cluster, request.app, specs, prune=request.prune)
+    (specs, renamed, _), _ = await _completed(context, request, requested, is_trial=True)
+    diffs = differences(cluster, request.app, specs, renamed, prune=request.prune)
     seat = seat_for(cluster, pool_of(cluster), request.app, specs) if _changes(diffs) else None
     errands = errands_of(
         context.services, diffs, None if seat is None else seat.node, pull=bool(request.pull)
@@ -372,13 +382,12 @@ async def _completed(
     replicas: Mapping[str, int] | None = None,
     *,
     is_trial: bool,
-) -> Prepared:
+) -> tuple[Layout, tuple[WarningText, ...]]:
     """Return workloads with what the cluster adds: unique names, images, secrets; refuse what is taken."""
     reader, publishing = context.reader, context.services.publishing
     sources.refuse_other_project(context.services.cluster, request)
-    named = in_application(
-        context.services.cluster, request.app, requested, request.app_volumes or (), prune=request.prune
-    )
+    layout = lay_out(context.services.cluster, request, requested)
+    named = layout.specs
     if replicas := replicas or idle.replicas_of(context.services.cluster, request):
         named = [replace(spec, replicas=replicas.get(spec.own_name, spec.replicas)) for spec in named]
     told: list[WarningText] = []
@@ -388,14 +397,9 @@ async def _completed(
     allowed = await permitted(context, named)
     volume_users.refuse_apart(context.services.cluster, allowed)
     refuse_other_kind(context.services.cluster, allowed)
-    volume_users.refuse_unshared(
-        context.services.cluster, allowed, () if request.prune else request.app_volumes or ()
-    )
     renewed, now_ms = request.new_secrets or () if is_trial else (), context.services.clock.wall_ms()
     specs = [await with_secrets(reader, await with_image(reader, spec), renewed, now_ms) for spec in allowed]
-    # Those that end with this deployment give up their ports and names.
-    diffs = differences(context.services.cluster, request.app, specs, prune=True) if request.prune else ()
-    ending = [replace(diff.spec, ports=(), names=UNSET) for diff in diffs if diff.change is Change.REMOVE]
+    ending = _list_leaving(context.services.cluster, request, layout._replace(specs=specs))
     publishing.refuse_taken([*specs, *ending])
     publishing.refuse_shared(specs)
     host_names.refuse_taken(context.services.cluster, [*specs, *ending])
@@ -414,7 +418,17 @@ async def _completed(
     if request.app and (request.compose or any(spec.pod for spec in specs)):
         specs, of_jobs = keep_finished_jobs(cluster, request.app, specs)
         told += of_jobs
-    return Prepared(specs, tuple(told))
+    return layout._replace(specs=specs), tuple(told)
+
+
+def _list_leaving(cluster: ClusterState, request: DeployRequest, layout: Layout) -> list[WorkloadSpec]:
+    """Return the workloads that end with a deployment, without the ports and names that they give up."""
+    if not (request.prune or layout.renamed):
+        return []
+    diffs = differences(cluster, request.app, layout.specs, layout.renamed, prune=request.prune)
+    taken = {spec.name for spec in layout.specs}
+    leaving = (diff.spec for diff in diffs if diff.change is Change.REMOVE and diff.spec.name not in taken)
+    return [replace(spec, ports=(), names=UNSET) for spec in leaving]
 
 
 def _every(request: DeployRequest) -> tuple[str, str] | None:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from msgspec.structs import asdict, replace
@@ -48,7 +49,12 @@ class Difference(NamedTuple):
 
 
 def differences(
-    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], *, prune: bool
+    cluster: ClusterState,
+    app: str,
+    specs: Sequence[WorkloadSpec],
+    renamed: Mapping[str, str] = MappingProxyType({}),
+    *,
+    prune: bool,
 ) -> tuple[Difference, ...]:
     """Return the change of each workload, in the order of the request; those no longer in it come last.
 
@@ -56,31 +62,30 @@ def differences(
         cluster: The cluster.
         app: The application; workloads of another one are not touched.
         specs: The workloads of the application.
+        renamed: The new name of each service that ends because it is renamed.
         prune: Whether workloads that are gone from the request end.
 
     Raises:
         SwarmletError: ``SWL-505``; a name belongs to a workload that is not of this application.
     """
-    changes = [_difference(cluster, app, spec, find_current(cluster, spec)) for spec in specs]
-    change = Change.REMOVE if prune else Change.GONE
-    changes += (Difference(change, row.spec, row) for row in _list_absent(cluster, app, specs, prune=prune))
-    return tuple(changes)
-
-
-def _list_absent(
-    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], *, prune: bool
-) -> Iterator[WorkloadRecord]:
-    """Yield the members of an app that a request lacks: those that run, and with ``prune`` the others too."""
-    members = list_members(cluster, cluster.apps.find_instance(app))
-    services, names = {spec.own_name for spec in specs}, {spec.name for spec in specs}
-    for row in members:
-        if row.spec.own_name in services or row.spec.name in names:  # a renamed service has an heir
+    earlier = {new: old for old, new in renamed.items()}
+    changes = [
+        Difference(Change.CREATE, spec, None, f"renamed from {earlier[spec.own_name]}, and keeps its data")
+        if spec.own_name in earlier
+        else _difference(cluster, app, spec, find_current(cluster, spec))
+        for spec in specs
+    ]
+    services = {spec.own_name for spec in specs}
+    for row in list_members(cluster, cluster.apps.find_instance(app)):
+        if row.spec.own_name in services or (row.stopping and row.spec.pod):  # such a pod was deleted already
             continue
-        if not is_over(cluster, row):
-            if prune or not _is_idle(row):
-                yield row
-        elif prune and not (row.stopping and row.spec.pod):  # a stopped pod was deleted already
-            yield row
+        if new_name := renamed.get(row.spec.own_name):
+            changes.append(
+                Difference(Change.REMOVE, row.spec, row, f"renamed to {new_name}, and stops first")
+            )
+        elif prune or not (is_over(cluster, row) or _is_idle(row)):
+            changes.append(Difference(Change.REMOVE if prune else Change.GONE, row.spec, row))
+    return tuple(changes)
 
 
 def list_ending(cluster: ClusterState, diffs: Sequence[Difference]) -> list[str]:

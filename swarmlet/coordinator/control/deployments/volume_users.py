@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from swarmlet.coordinator.scheduling.shared_volumes import rows_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
@@ -54,22 +54,3 @@ def _places(
     for row in own:  # a replica stays on the node of its earlier volumes
         if home := home_of(cluster, row, 0):
             yield home.name, row.spec.volumes[0].name, f"{spec.app}/{spec.own_name}"
-
-
-def refuse_unshared(cluster: ClusterState, specs: Sequence[WorkloadSpec], volumes: Collection[str]) -> None:
-    """Refuse a second volume under a name of the whole application, while the first has no replica yet."""
-    names = {spec.name for spec in specs}
-    rows = (
-        [row for row in rows_of(cluster, cluster.apps.find_instance(specs[0].app)) if not row.stopping]
-        if specs and volumes
-        else []
-    )
-    new = _keys(specs) - _keys(row.spec for row in rows)
-    for row in (row for row in rows if row.spec.name not in names and not is_over(cluster, row)):
-        for name in sorted({key[2] for key in _keys([row.spec])} & {key[2] for key in new} & {*volumes}):
-            raise usage_error(
-                f"{row.spec.own_name} uses the volume {name} too, but is not in this deployment, so the"
-                " services would not share its data",
-                "deploy all services that use the volume together, or use  --prune  to stop the services"
-                " that were removed from the file",
-            )

@@ -21,7 +21,6 @@ from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.restores import kept_settings
 from swarmlet.coordinator.control.transfers import record, start_job
 from swarmlet.coordinator.nodes.image_requests import fetch_image
-from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.job_results import Outcome, locate_result
 from swarmlet.coordinator.state.names import is_over, shown_name
@@ -97,7 +96,6 @@ class Restore(NamedTuple):
         if not specs:
             raise invalid_request("the backup contains no workload", "restore another backup")
         owners = restore_plans.owners_of(cluster, specs, request.trees)
-        restore_plans.refuse_renamed(cluster, deployment.app, owners if request.only else ())
         claim(spec.name for spec in specs)
         if not request.replace:
             restore_plans.refuse_present(cluster, pool_of(cluster), specs, owners, only=request.only)
@@ -109,7 +107,7 @@ class Restore(NamedTuple):
         """Return this restore without the pins that would keep a workload from its data."""
         context, request, specs, owners, *_ = self
         cluster, wanted, deployment = context.services.cluster, self._wanted, request.deployment
-        if request.only and (rows := _current_rows(cluster, specs)):  # their versions stay
+        if request.only and (rows := self.rows):  # their versions stay
             running = {row.spec.name: row.spec for row in rows}
             specs = [running.get(spec.name, spec) for spec in specs]
             nodes = pins.new_pins(cluster, pool_of(cluster), specs, owners.values(), wanted)
@@ -130,6 +128,11 @@ class Restore(NamedTuple):
         return lookup.member_named(self.context, self.request.node) if self.request.node else None
 
     @property
+    def rows(self) -> list[WorkloadRecord]:
+        """The workloads that stop for it."""
+        return restore_plans.list_affected(self.context.services.cluster, self.specs, self.owners)
+
+    @property
     def name(self) -> str:
         """The name of the application."""
         return self.request.deployment.app or self.specs[0].name
@@ -143,7 +146,7 @@ class Restore(NamedTuple):
     def kept_instance(self) -> Instance | None:
         """The instance whose services keep their versions, because only some volumes are restored."""
         cluster = self.context.services.cluster
-        rows = _current_rows(cluster, self.specs) if self.request.only else []
+        rows = self.rows if self.request.only else []
         return cluster.apps.instances.get(rows[0].instance) if rows else None
 
     @property
@@ -155,7 +158,7 @@ class Restore(NamedTuple):
 
     @property
     def _keys(self) -> set[Key]:
-        return {(one.workload, one.replica, tree.rpartition("/")[2]) for tree, one in self.owners.items()}
+        return {*restore_plans.list_keys(self.owners).values()}
 
     def find_reruns(self, instance: Instance) -> Reruns:
         """Return what becomes of the jobs of an instance that keeps its versions."""
@@ -182,7 +185,7 @@ class Restore(NamedTuple):
         nodes = restore_plans.nodes_for(cluster, pool_of(cluster), specs, owners, self._wanted)
         if request.only:
             restore_plans.refuse_parting(cluster, specs, owners, nodes)
-        running = [row.spec for row in _current_rows(cluster, specs)] if request.only else []  # these stay
+        running = [row.spec for row in self.rows] if request.only else []  # these stay
         return RestorePlan(
             name=self.transfer,
             nodes={tree: node.name for tree, node in nodes.items()},
@@ -209,18 +212,14 @@ class Restore(NamedTuple):
         return partial(_put_in_place, self, places, guard)
 
 
-def _current_rows(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> list[WorkloadRecord]:
-    return list(filter(None, (restore_plans.current_workload(cluster, spec) for spec in specs)))
-
-
 async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], None], job: Job) -> None:
     """Exchange the volumes and deploy, while nothing runs: no other version may see the restored data."""
     context, request, specs, _, changed_pins, idle, _ = checked
     steps, cluster = context.services.transfers.steps, context.services.cluster
-    is_kept = request.only and bool(_current_rows(cluster, specs)) and not changed_pins
+    is_kept = request.only and bool(checked.rows) and not changed_pins
     found = () if is_kept else await _fetch_images(context, request, specs, places, job)
     guard()
-    rows = _current_rows(cluster, specs)
+    rows = checked.rows
     replicas = [(row.workload_id, number) for row in rows for number in row.numbers]
     restored: list[str] = []
     try:
@@ -328,9 +327,7 @@ async def _fetch_images(
             if one.name == spec.own_name
         )
         pinned = pull_rules.with_findings(spec, found, 0)
-        nodes = {
-            uid for uid in places for owner in places[uid] if spec.together or owner.workload == spec.name
-        }
+        nodes = {uid for uid in places for owner in places[uid] if spec.together or _is_user(spec, owner)}
         for node_uid in nodes if spec.kind.needs_engine else ():
             job.report(f"pulling the images on {context.services.cluster.called(node_uid)}")
             fetched = await fetch_image(context.services.members, node_uid, pinned)
@@ -356,5 +353,10 @@ def _had_no_image(request: RestoreRequest, spec: WorkloadSpec, places: Places) -
     """Return whether a workload had neither an image nor data when the backup was made, as after a typo."""
     identities = request.identities or {}
     has_image = spec.pushed is not None or "@" in (pinned_image(spec) or "") or spec.own_name in identities
-    has_data = any(owner.workload == spec.name for owners in places.values() for owner in owners)
+    has_data = any(_is_user(spec, owner) for owners in places.values() for owner in owners)
     return not has_image and not has_data
+
+
+def _is_user(spec: WorkloadSpec, owner: Owner) -> bool:
+    """Return whether a backup has volumes for a workload."""
+    return owner.tree.split("/")[1] == spec.own_name

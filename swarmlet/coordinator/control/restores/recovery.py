@@ -20,11 +20,12 @@ from swarmlet.coordinator.control.restores import from_backups
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.backup_folders import scheduled_folders
 from swarmlet.coordinator.store import backup_records
-from swarmlet.coordinator.transfers import node_data, pins, recovery_plans
+from swarmlet.coordinator.transfers import node_data, pins, recovery_plans, restore_plans
 from swarmlet.coordinator.transfers.backups import why_unreachable
 from swarmlet.coordinator.transfers.destinations import lenders_of
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.node_data import AppOnNode
+from swarmlet.coordinator.transfers.recovery_plans import Contents
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import FetchTarget
 from swarmlet.model.backups import (
@@ -41,6 +42,7 @@ from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.warning_classes import Harmless
+from swarmlet.transfer.backup_description import read_description
 from swarmlet.transfer.backup_parts import Summary
 
 #: The most unusable backups of an application that are named.
@@ -174,25 +176,36 @@ class _Recovery:
         view = replace(skipped, state=RecoveryState.PLANNED, to=target.name, notes=tuple(notes))
         if usable is None:
             return _Step(app, view)
-        found, summary = usable
-        only, more = recovery_plans.extent(cluster, app, summary, found.folder)
+        found, contents = usable
+        only, more = recovery_plans.extent(cluster, app, contents, found.folder)
+        summary = contents.summary
         view = replace(view, backup=summary.file, made_ms=summary.manifest.made_ms, notes=(*notes, *more))
         return _Step(app, view, found, only)
 
     async def _newest_usable(
         self, app: AppOnNode, backups: Sequence[_Found], notes: list[str], job: Job
-    ) -> tuple[_Found, Summary] | None:
+    ) -> tuple[_Found, Contents] | None:
         """Return the newest backup that is whole and has the lost volumes; add a note for each newer one."""
         for found in (one for one in backups if one.backup.app == app.application.name):
             try:
                 async with from_backups.opened(self.context, found.lender, found.target, job) as source:
-                    why = recovery_plans.why_unusable(app, source.summary)
+                    contents = self._read_contents(app, source.summary)
             except SwarmletError as failure:
                 why = failure.what
-            if not why:
-                return found, source.summary
+            else:
+                if not (why := recovery_plans.why_unusable(self.context.services.cluster, app, contents)):
+                    return found, contents
             notes += [why] * (len(notes) < _MOST_NOTED)
         return None
+
+    def _read_contents(self, app: AppOnNode, summary: Summary) -> Contents:
+        """Return what a backup has for an application, or raise why it has nothing."""
+        cluster, described = self.context.services.cluster, read_description(summary)
+        if summary.manifest.name != app.application.name:
+            raise invalid_request(f"{summary.file} is a backup of another app", "choose another backup")
+        specs = deploy.name_specs(cluster, described.deployment)
+        owners = restore_plans.owners_of(cluster, specs, (tree.name for tree in described.volumes))
+        return Contents(summary, specs, restore_plans.list_keys(owners))
 
     def _refuse_newer_data(self, app: AppOnNode) -> None:
         """Refuse to go on if the node or the lost volumes have come back since the plan was made."""

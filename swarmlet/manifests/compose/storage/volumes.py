@@ -92,15 +92,15 @@ _NO_CONSENT: Final = Consent()
 class Placed(NamedTuple):
     """The fields of workloads with their volumes and files; ``lost`` is not kept, ``faults`` cannot be.
 
-    ``named`` has the volumes of the whole project: all that have a source. ``spare`` has the faults of
-    entries that hold no data of a service, each with whether the entry is a part of the device itself.
+    ``named`` has the first user of each volume of the whole project: of all that have a source. ``spare`` has
+    the faults of entries that hold no data of a service, each with whether the entry is a part of the device.
     ``shared_later`` has the volumes whose place a shared folder would take.
     """
 
     workloads: dict[str, Value]
     lost: list[Loss]
     faults: list[Fault]
-    named: tuple[str, ...]
+    named: Mapping[str, str]
     spare: Mapping[Fault, bool]
     shared_later: tuple[FolderCopy, ...]
 
@@ -146,7 +146,12 @@ def placed(
     lost += [*placing.lost, *placing.notices(), *placing.nested()]
     lost += unshared([value for name, value in volumes.items() if name_of(name) in placing.named], paths, app)
     return Placed(
-        changed, lost, faults + placing.faults, tuple(sorted(placing.named)), placing.spare, later.copies
+        changed,
+        lost,
+        faults + placing.faults,
+        dict(sorted(placing.named.items())),
+        placing.spare,
+        later.copies,
     )
 
 
@@ -217,7 +222,7 @@ class _Placing:
         self._app = app
         self.lost: list[Loss] = []
         self.faults: list[Fault] = []
-        self.named: set[str] = set()
+        self.named: dict[str, str] = {}
         self._mounts = mounts
         self._paths = paths
         every = [mount for of_workload in mounts.values() for mount in of_workload]
@@ -512,9 +517,9 @@ class _Placing:
     def _volume(self, mount: Mount, workload: str) -> Value:
         # One without a name is called after its place, so that the next version finds it.
         fields = {"name": self._names.get(mount.source) or name_of(mount.target), "path": mount.target}
-        if mount.source:
-            self.named.add(fields["name"])
         owner = self._owners.get(mount.source, mount.of or workload)
+        if mount.source:
+            self.named[fields["name"]] = owner
         access: dict[str, Value] = {}
         if owner != workload:
             fields["of"] = owner
