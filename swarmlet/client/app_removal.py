@@ -46,9 +46,8 @@ def remove(api: Api, name: str, reporter: Reporter, *, with_volumes: bool) -> li
         wait_until(fetch, wait.is_over, timeout_s=limit, late=partial(wait.late, limit), say=reporter.say)
     try:
         names = {change.name for change in removed.items}
-        volumes = [
-            one for one in api.volumes.list().items if one.workload in names and one.app == removed.app
-        ]
+        listed = (one for one in api.volumes.list().items if one.app == removed.app)
+        volumes = [one for one in listed if one.app or one.workload in names]
     except SwarmletError as refusal:
         if refusal.code != Code.OUTSIDE_THE_SCOPE:
             raise

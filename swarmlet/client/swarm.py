@@ -195,6 +195,7 @@ class Swarm(Functions):
         node: str = "",
         to: str = "",
         only: Sequence[str] = (),
+        clean: Sequence[str] = (),
         name: str | None = None,
         replace: bool = False,
         dry_run: bool = False,
@@ -210,6 +211,7 @@ class Swarm(Functions):
             node: That node, where several lend the folder.
             to: The node for the volumes, even if a constraint names another.
             only: Volumes to restore, as ``NAME`` or ``WORKLOAD/NAME``; the version that runs then stays.
+            clean: Host folders in which the files that the backup lacks are deleted.
             name: Another name for the application.
             replace: Whether data that is there may be destroyed.
             dry_run: Whether to only check the backup and the options.
@@ -219,8 +221,8 @@ class Swarm(Functions):
         from swarmlet.model.backups import FolderRestoreRequest, RestoreOptions  # noqa: PLC0415 - as above
 
         kind = partial(FolderRestoreRequest, folder=folder, node=node) if folder else RestoreOptions
-        volumes = (only,) if isinstance(only, str) else tuple(only)
-        options = kind(to=to, only=volumes, name=name, replace=replace, dry_run=dry_run)
+        volumes, folders = ((names,) if isinstance(names, str) else tuple(names) for names in (only, clean))
+        options = kind(to=to, only=volumes, clean=folders, name=name, replace=replace, dry_run=dry_run)
         changes = restores.restore(self.api, os.fspath(backup), options, self._reporter).changes
         self._until_running(changes if wait else ())
         return changes

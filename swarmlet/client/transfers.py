@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -23,10 +23,7 @@ from swarmlet.model.backups import (
     RestoreRequest,
     TransferView,
 )
-from swarmlet.model.names import few
 from swarmlet.model.sizes import amount
-from swarmlet.model.views import WorkloadView
-from swarmlet.model.warning_classes import Tolerated
 
 if TYPE_CHECKING:
     from swarmlet.transfer.channel import Channel
@@ -134,18 +131,6 @@ def _cancel(api: Api, job: TransferView) -> bool:
     with contextlib.suppress(SwarmletError):
         return job.can_cancel and not api.volumes.cancel(job.id).items[0].ended
     return False
-
-
-def warn_of_folders(items: Iterable[WorkloadView], reporter: Reporter) -> None:
-    """Warn that the shared folders of workloads that move stay where they are."""
-    for item in items:
-        if paths := [one.host_path for one in item.spec.folders or () if one.host_path and not one.read_only]:
-            reporter.warn(
-                Tolerated.HOST_FOLDERS.note(
-                    f"host folders are not moved ({few(paths, 3)}): on another node, {item.name} uses that "
-                    "node's folder"
-                )
-            )
 
 
 def begin_move(api: Api, node: str, workload: str = "", replica: int | None = None) -> TransferView | None:

@@ -7,6 +7,8 @@ import os
 import stat
 from collections.abc import Sequence
 
+from msgspec import UNSET
+
 from swarmlet.config.load import in_container
 from swarmlet.model.devices import Lent
 from swarmlet.model.folders import FoundFolder, ListedFolder, why_closed
@@ -63,4 +65,6 @@ def _report(folder: ListedFolder, found: FoundFolder) -> Lent:
     trouble = (
         f"{found.trouble}; for a fix, run  swarmlet doctor  on that node" if found.is_away else found.trouble
     )
-    return Lent(folder.name, trouble, path=folder.path, read_only=folder.read_only)
+    return Lent(
+        folder.name, trouble, path=folder.path, read_only=folder.read_only, common=folder.common or UNSET
+    )

@@ -304,7 +304,7 @@ def folders() -> Parser:
             raise NotAcceptedError("two folders have the same name")
         return tuple(entries)
 
-    return Parser("NAME=/PATH or NAME=/PATH:ro, separated by commas", read)
+    return Parser("NAME=/PATH, NAME=/PATH:ro or NAME=/PATH:common, separated by commas", read)
 
 
 def _folder(name: str, path: str) -> ListedFolder:
@@ -312,12 +312,13 @@ def _folder(name: str, path: str) -> ListedFolder:
         raise NotAcceptedError(
             "a name may contain only lowercase letters, digits and inner hyphens: films=/srv/films"
         )
-    read_only, path = path.endswith(":ro"), path.removesuffix(":ro").rstrip("/") or "/"
+    read_only, common = path.endswith(":ro"), path.endswith(":common")
+    path = path.removesuffix(":common" if common else ":ro").rstrip("/") or "/"
     if not path.startswith("/") or {"", ".", ".."} & {*path[1:].split("/")} - {""} or not path.isprintable():
         raise NotAcceptedError(f"{name} needs an absolute path, such as {name}=/srv/{name}")
     if closed := why_closed(path):
         raise NotAcceptedError(f"{path} cannot be shared: {closed}")
-    return ListedFolder(name, path, read_only)
+    return ListedFolder(name, path, read_only, common)
 
 
 def peer() -> Parser:

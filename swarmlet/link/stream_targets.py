@@ -4,9 +4,11 @@ import enum
 
 import msgspec
 
+from swarmlet.model.backup_layout import NO_ORIGIN, Origin
 from swarmlet.model.releases import Release
+from swarmlet.model.spec import Folder
 from swarmlet.model.updates import TRIAL_S
-from swarmlet.model.volumes import FolderCopy, Kept, Key, Verified
+from swarmlet.model.volumes import FolderCopy, Kept, Verified
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -151,6 +153,22 @@ class UpdateTarget(StreamTarget, frozen=True, tag="update"):
 # ---- copies of volumes (ADR 39)
 
 
+class CopiedFolder(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A host folder in a backup or a restore.
+
+    Attributes:
+        folder: The folder, as a workload mounts it.
+        most_bytes: The size above which a backup is refused; 0 for any size.
+        replaces: Whether a restore replaces files that differ. If not, it is refused for them.
+        deletes: Whether a restore deletes the files that the backup lacks.
+    """
+
+    folder: Folder
+    most_bytes: int = 0
+    replaces: bool = False
+    deletes: bool = False
+
+
 class Owner(msgspec.Struct, frozen=True, omit_defaults=True):
     """A replica whose volumes are copied.
 
@@ -158,17 +176,20 @@ class Owner(msgspec.Struct, frozen=True, omit_defaults=True):
         workload: The name of its workload in the cluster.
         replica: Its number.
         tree: The path below which a transfer has each of its volumes, by name.
-        only: The name of the one volume that is meant, which another workload mounts; empty for all.
+        only: The name of the one volume that is meant; empty for all that are not host folders.
+        folder: The host folder whose files are copied for that volume.
     """
 
     workload: str
     replica: int
     tree: str
     only: str = ""
+    folder: CopiedFolder | None = None
 
-    def has(self, key: Key) -> bool:
+    def has(self, volume: Kept) -> bool:
         """Return whether a volume is among those that are copied."""
-        return key[:2] == (self.workload, self.replica) and self.only in {"", key[2]}
+        is_meant = volume.name == self.only if self.only else not volume.folder
+        return is_meant and volume.key[:2] == (self.workload, self.replica)
 
 
 class Passes(enum.StrEnum):
@@ -211,6 +232,7 @@ class ReceiveTarget(StreamTarget, frozen=True, tag="receive"):
     folder: str = ""
     similar: tuple[Owner, ...] = ()
     ahead: Ahead | None = None
+    origin: Origin = NO_ORIGIN
 
 
 class InstallTarget(StreamTarget, frozen=True, tag="install"):
@@ -230,10 +252,14 @@ class InstallTarget(StreamTarget, frozen=True, tag="install"):
 
 
 class Installed(msgspec.Struct, frozen=True, omit_defaults=True):
-    """All volumes of a node, and what its file systems did not keep of the new ones."""
+    """All volumes of a node, and what its file systems did not keep of the new ones.
+
+    ``extras`` counts the entries that stay in each restored host folder, although its backup lacks them.
+    """
 
     items: tuple[Kept, ...]
     losses: tuple[str, ...] = ()
+    extras: dict[str, int] = {}
 
 
 class ArchiveTarget(StreamTarget, frozen=True, tag="archive"):
@@ -249,6 +275,7 @@ class ArchiveTarget(StreamTarget, frozen=True, tag="archive"):
     made_ms: int
     keep: int = 0
     backed_up: tuple[str, ...] | None = None
+    origin: Origin = NO_ORIGIN
 
 
 class Written(msgspec.Struct, frozen=True, kw_only=True):
@@ -312,8 +339,16 @@ class ProgressTarget(StreamTarget, frozen=True, tag="progress"):
     name: str
 
 
+class BackupFile(msgspec.Struct, frozen=True, array_like=True):
+    """The bytes of a backup, whether its node has read it back whole, and its origin."""
+
+    size: int
+    verified: bool
+    origin: Origin = NO_ORIGIN
+
+
 class BackupsTarget(StreamTarget, frozen=True, tag="backups"):
-    """The newest backups in a lent ``folder``; the answer has their bytes and whether they are verified.
+    """The newest backups in a lent ``folder``; the answer has a :class:`BackupFile` for each name.
 
     ``verified`` is always true: without it an agent of 0.4.0 would send only the bytes.
     """

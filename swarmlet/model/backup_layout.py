@@ -1,6 +1,10 @@
-"""The names of the trees and files in a backup, and beside it. Values only."""
+"""The names of the trees and files in a backup, and beside it, and its origin. Values only."""
+
+from __future__ import annotations
 
 from typing import Final
+
+import msgspec
 
 #: The tree of a backup that says how its application is deployed, and the files in it.
 APPLICATION: Final = "application"
@@ -19,6 +23,24 @@ ON_NODE: Final = "on-"
 CLUSTER, CLUSTER_TREE, CLUSTER_FILE = "swarmlet-cluster", "cluster", "cluster.tar"
 #: The ending of the file that protects the backup of the same name.
 KEEP: Final = ".keep"
+
+
+class Origin(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The app of a backup, and the id of its cluster. The name of the file tells neither for certain.
+
+    Backups of 0.4.0 have no origin.
+    """
+
+    app: str = ""
+    cluster: str = ""
+
+    def may_be(self, other: Origin) -> bool:
+        """Return whether two origins differ in nothing that both know."""
+        pairs = (self.app, other.app), (self.cluster, other.cluster)
+        return all(one == two or not (one and two) for one, two in pairs)
+
+
+NO_ORIGIN: Final = Origin()
 
 
 def protection_warning(name: str) -> str:

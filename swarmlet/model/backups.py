@@ -11,6 +11,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from swarmlet.errors import Code, error
+from swarmlet.model.backup_layout import NO_ORIGIN, Origin
 from swarmlet.model.deployment_view import ChangeView
 from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest, Name
@@ -23,13 +24,17 @@ from swarmlet.model.workload import MOST_REPLICAS
 BACKUP_NAME: Final = re.compile(r"([a-z0-9-]+)-(\d{8}T\d{6}Z)\.tar")
 #: Errors after which a transfer goes on: a connection ended, or a node has not yet noticed that.
 INTERRUPTED: Final = frozenset({Code.NODE_UNREACHABLE, Code.TRANSFER_INTERRUPTED, Code.COPY_UNDER_WAY})
+_Folders = Annotated[
+    tuple[Annotated[str, limits(max_length=1024)], ...], limits(max_length=64, flag="--clean")
+]
 
 
 class BackupPlan(View, frozen=True, kw_only=True):
     """The backup of the application ``name``: who sends its parts, and the time that it is named after.
 
     ``warnings`` say what it will lack. ``backed_up`` has the volumes that had a backup before.
-    ``images`` has the image of each workload that writes data.
+    ``images`` has the image of each workload that writes data. If it ``is_partial``, it lacks what a backup
+    command writes, and no earlier backup is deleted for it.
     """
 
     name: str
@@ -38,6 +43,8 @@ class BackupPlan(View, frozen=True, kw_only=True):
     warnings: tuple[WarningText, ...] = ()
     backed_up: tuple[str, ...] | None = None
     images: dict[str, str] = msgspec.field(default_factory=dict)
+    origin: Origin = NO_ORIGIN
+    is_partial: bool = False
 
 
 def refuse_updated(before: Mapping[str, str], after: Mapping[str, str]) -> None:
@@ -88,6 +95,7 @@ class RestoreOptions(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
         to: The node for the volumes. It wins over constraints that name another node.
         replace: Whether data that is there may be destroyed.
         only: The volumes to restore, as ``NAME`` or ``WORKLOAD/NAME``; the version that runs then stays.
+        clean: The host folders in which files that the backup lacks are deleted.
         name: Another name for the application.
         dry_run: Whether to only check the backup, and say what would go where.
     """
@@ -97,6 +105,7 @@ class RestoreOptions(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     only: Annotated[
         tuple[Annotated[str, limits(max_length=255)], ...], limits(max_length=4096, flag="--only")
     ] = ()
+    clean: _Folders = ()
     name: Annotated[str | None, limits(max_length=255, flag="--as")] = None
     dry_run: Annotated[bool, limits(flag="--dry-run")] = False
 
@@ -161,6 +170,7 @@ class BackupView(msgspec.Struct, frozen=True, kw_only=True):
     made_ms: int
     size: int
     verified: bool = False
+    origin: Origin = NO_ORIGIN
 
 
 class BackupList(View, frozen=True, kw_only=True):
@@ -188,7 +198,7 @@ class RestoreRequest(msgspec.Struct, frozen=True, kw_only=True):
     unless ``replace``. With ``only``, the other volumes stay, and so does the version that is deployed.
     ``identities`` tells of the workloads that ran by a tag alone which image that was. ``made_ms`` is the
     time of the backup. ``done`` has the jobs that had succeeded on its data, each with a digest of what it
-    did; without it all tasks count as done.
+    did; without it all tasks count as done. ``clean`` is as in ``RestoreOptions``.
     """
 
     deployment: DeployRequest
@@ -197,6 +207,7 @@ class RestoreRequest(msgspec.Struct, frozen=True, kw_only=True):
     nodes: Annotated[dict[Annotated[str, limits(max_length=255)], Name], limits(max_length=4096)] = {}
     replace: Annotated[bool, limits(flag="--replace")] = False
     only: Annotated[bool, limits(flag="--only")] = False
+    clean: _Folders | UnsetType = UNSET
     identities: (
         Annotated[dict[Name, Annotated[str, limits(max_length=127)]], limits(max_length=4096)] | UnsetType
     ) = UNSET

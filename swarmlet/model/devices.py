@@ -70,6 +70,7 @@ class Lent(msgspec.Struct, frozen=True, gc=False):
         paths: All paths that lead to the files of a device; earlier agents do not send them.
         path: The path of a folder; a device has none.
         read_only: Whether workloads may only read a folder.
+        common: Whether a folder is storage that other nodes have too.
     """
 
     name: str
@@ -77,6 +78,7 @@ class Lent(msgspec.Struct, frozen=True, gc=False):
     paths: tuple[str, ...] | UnsetType = UNSET
     path: str | UnsetType = UNSET
     read_only: bool | UnsetType = UNSET
+    common: bool | UnsetType = UNSET
 
 
 class Asked(NamedTuple):

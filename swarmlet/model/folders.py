@@ -28,15 +28,16 @@ _HOME_TYPES: Final = frozenset({"user_home_dir_t", "admin_home_t", "home_root_t"
 
 
 class ListedFolder(NamedTuple):
-    """One entry of an owner's list."""
+    """One entry of an owner's list; a ``common`` folder is storage that other nodes have too."""
 
     name: str
     path: str
     read_only: bool = False
+    common: bool = False
 
     def __str__(self) -> str:
         """Return the entry as it is written in ``SWARM_FOLDERS``."""
-        return f"{self.name}={self.path}" + (":ro" if self.read_only else "")
+        return f"{self.name}={self.path}" + (":ro" if self.read_only else ":common" if self.common else "")
 
 
 class FoundFolder(NamedTuple):

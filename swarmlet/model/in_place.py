@@ -25,13 +25,10 @@ def why_not_copied(workloads: Iterable[WorkloadFields]) -> str:
 
 
 def why_not_backed_up(workloads: Iterable[WorkloadFields]) -> str:
-    """Return a warning that backups lack the shared folders that workloads write to; empty without any."""
-    workloads = tuple(workloads)
-    folders = (one for workload in workloads for one in workload.folders or ())
+    """Return a warning that backups lack the foreign volumes that workloads write to; empty without any."""
     foreign = (one for host in filter(None, map(host_access, workloads)) for one in host.volumes)
-    written = {one.host_path or one.name for one in folders if not (one.source or one.read_only)}
-    paths = few(sorted(written | {one.title for one in foreign if not one.read_only}), 5)
+    paths = few(sorted({one.title for one in foreign if not one.read_only}), 5)
     return paths and (
-        f"data that the app writes to {paths} is not in its backups, which hold only volumes. Back up and"
-        " restore host folders with another tool"
+        f"data that the app writes to {paths} is not in its backups. Back up and restore external volumes"
+        " and network shares with another tool"
     )

@@ -7,6 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from swarmlet.model.backup_layout import KEEP
 from swarmlet.model.offsite import (
     DEFAULT_KEEP,
     EMPTIED,
@@ -139,7 +140,7 @@ set -- $(echo "$found" | awk -v RS=, -F '"' -v before="$FOLDER/$WANTED-$BEFORE" 
   END {{ if (best) print best, snapshot }}')
 [ $# = 2 ] || exit {NO_SUCH_BACKUP}
 {_FETCH}\
-fetch "$1" "$2"
+fetch "$1" "$2" && echo "fetched from off site; remove this file to let the backup expire" >"$1{KEEP}"
 """
 
 

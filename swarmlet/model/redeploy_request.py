@@ -14,7 +14,8 @@ from swarmlet.model.names import few
 from swarmlet.model.oci import untagged
 from swarmlet.model.pulls import Finding
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.spec import REGISTRY, SET_BY_COORDINATOR, BackupPolicy, Mode, Privileges
+from swarmlet.model.spec import REGISTRY, SET_BY_COORDINATOR, BackupPolicy, Mode, Privileges, Volume
+from swarmlet.model.volumes import name_folder_volume
 from swarmlet.model.workload import (
     WorkloadFields,
     WorkloadSpec,
@@ -98,12 +99,16 @@ def _request_of(spec: WorkloadSpec, owners: Mapping[tuple[str, str], str]) -> Su
     return SubmitRequest(**fields)
 
 
-def as_copy(request: DeployRequest, name: str, images: Mapping[str, str]) -> DeployRequest:
+def as_copy(
+    request: DeployRequest, name: str, images: Mapping[str, str], trees: Iterable[str] = ()
+) -> DeployRequest:
     """Return the request for a copy of an application that changes nothing outside itself.
 
     It pulls no images and makes no backups by itself, gets no visitors of domains, is not privileged, and
-    only reads shared folders. ``images`` has its own names for pushed images.
+    only reads shared folders; for those among the ``trees`` of its backup it gets volumes. ``images`` has its
+    own names for pushed images.
     """
+    request = replace_folders(request, trees)
     workloads = tuple(
         replace(
             workload,
@@ -126,6 +131,32 @@ def as_copy(request: DeployRequest, name: str, images: Mapping[str, str]) -> Dep
         for workload in request.workloads
     )
     return _renamed(replace(request, workloads=workloads, every=request.every and ""), name)
+
+
+def replace_folders(request: DeployRequest, trees: Iterable[str]) -> DeployRequest:
+    """Return a request with volumes in place of the host folders that are among the trees of a backup."""
+    users = {(tree.split("/")[1], tree.rpartition("/")[2]) for tree in trees}
+    owners = {volume: workload for workload, volume in sorted(users)}
+
+    def convert(workload: SubmitRequest) -> SubmitRequest:
+        mounts = {name_folder_volume(one): one for one in workload.folders or () if not one.source}
+        if not (names := sorted(mounts.keys() & owners.keys())):
+            return workload
+        volumes = (
+            Volume(
+                name,
+                mounts[name].path,
+                of=UNSET if (workload.name, name) in users else owners[name],
+                read_only=mounts[name].read_only or UNSET,
+            )
+            for name in names
+        )
+        folders = tuple(
+            one for one in workload.folders or () if one.source or name_folder_volume(one) not in names
+        )
+        return replace(workload, volumes=(*workload.volumes, *volumes), folders=folders or UNSET)
+
+    return replace(request, workloads=tuple(map(convert, request.workloads)))
 
 
 def differences_of_copy(request: DeployRequest) -> list[str]:

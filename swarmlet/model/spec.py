@@ -756,6 +756,8 @@ class BackupPolicy(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         folder: The folder for the archives, by the name under which a node lends it.
         node: The name of that node, where several lend the folder.
         keep: How many archives stay.
+        include: Host folders that the backups have, whatever their size and their other users.
+        exclude: Host folders that they leave out.
     """
 
     command: Annotated[tuple[Text, ...], limits(max_length=256)] = ()
@@ -764,3 +766,5 @@ class BackupPolicy(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     folder: Called = ""
     node: Annotated[str, limits(max_length=63)] = ""
     keep: Annotated[int, limits(ge=1, le=1000)] = 7
+    include: Annotated[tuple[Annotated[str, limits(max_length=1024)], ...], limits(max_length=64)] = ()
+    exclude: Annotated[tuple[Annotated[str, limits(max_length=1024)], ...], limits(max_length=64)] = ()

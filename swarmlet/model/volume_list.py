@@ -18,7 +18,9 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     on with one on another node. With ``backup_removed``, the node with its last backup was removed;
     with ``backup_offline``, it is down.
     ``backup_name`` is the name of its app in backups, such as ``my-app`` for ``My_App``.
-    ``next_step`` says what to do about a lost volume.
+    ``next_step`` says what to do about a lost volume. One with a ``folder`` stands for that host folder: it
+    is not measured, and removing it deletes no file. ``shown_workload`` is the name by which commands find
+    its workload: ``db``, or ``shop/db`` if another app has a ``db`` too.
     """
 
     name: str
@@ -40,6 +42,8 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     backup_offline: bool = False
     backup_name: str = ""
     next_step: str = ""
+    folder: str = ""
+    shown_workload: str = ""
 
 
 class VolumeList(View, frozen=True, kw_only=True):

@@ -9,14 +9,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from typing import Final
+from typing import Final, NoReturn
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from swarmlet.errors import Code
+from swarmlet.errors import Code, invalid_request
 from swarmlet.model.names import is_node_name
-from swarmlet.model.spec import Called, Mode, PathFromRoot, Volume
+from swarmlet.model.spec import Called, Folder, Mode, PathFromRoot, Volume
 from swarmlet.model.workload import WorkloadSpec
 
 #: The most volumes in a node's report: the last used ones.
@@ -64,6 +64,7 @@ class Kept(msgspec.Struct, frozen=True, gc=False):
         backed_up_ms: The time of its last backup, in Unix milliseconds; 0 without any.
         lost: Whether the volume is not on the node any more; the other fields are the last known ones.
         verified: Where its last backup is, if that was read back after it was written.
+        folder: The path of the host folder that it stands for; no file in that is ever deleted with it.
     """
 
     workload: str
@@ -74,6 +75,7 @@ class Kept(msgspec.Struct, frozen=True, gc=False):
     backed_up_ms: int = 0
     lost: bool = False
     verified: Verified | UnsetType = UNSET
+    folder: str | UnsetType = UNSET
 
     @property
     def key(self) -> Key:
@@ -96,6 +98,7 @@ def plain(volumes: Iterable[Kept], now_ms: int) -> tuple[Kept, ...]:
             min(volume.backed_up_ms, now_ms),
             volume.lost,
             volume.verified and Verified(volume.verified.node_uid[:64], volume.verified.folder[:64]),
+            volume.folder and volume.folder[:1024],
         )
         for volume in volumes
         if is_node_name(volume.workload) and volume.replica >= 0 and re.fullmatch(_NAME, volume.name)
@@ -113,6 +116,25 @@ def key_of(spec: WorkloadSpec, replica: int, volume: Volume) -> Key:
     if spec.one_off:
         return spec.one_off.of, 0, volume.name
     return spec.name, 0 if spec.mode is Mode.DAEMON else replica, volume.name
+
+
+def name_folder_volume(folder: Folder) -> str:
+    """Return the name of the volume that stands for a host folder with data."""
+    return f"host-folder.{folder.name}"[:63].rstrip("-._")
+
+
+def refuse_unnamed_folder(folder: Folder, why: str) -> NoReturn:
+    """Refuse a backup, because the settings of its app do not say whether it has a host folder.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    name = folder.host_path or folder.name
+    raise invalid_request(
+        f"the app writes to the host folder {name}, which {why}",
+        f"add  include: [{name}]  or  exclude: [{name}]  to  x-backup  in the app's file (backup  in a deploy"
+        " file), and deploy it again",
+    )
 
 
 def describe_other_kind(spec: WorkloadSpec, volume: str) -> tuple[str, str]:

@@ -62,7 +62,7 @@ class Chosen(enum.Enum):
 class Tolerated(Unasked):
     """The known exceptions: other data, access or results that still end with exit code 0. Add none."""
 
-    HOST_FOLDERS = "host folders are not backed up or moved, and do not tie an app to its node"
+    HOST_FOLDERS = "external volumes and folders that are mounted in place are not backed up or moved"
     OTHER_VOLUME = "a mount has other files than its path suggests, and those stay where they are"
     PARTIAL_BACKUP = "a backup lacks something, or a schedule makes none"
     INEXACT_RESTORE = "a restore or copy lacks something, or changes more than the app's volumes"

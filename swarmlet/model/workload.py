@@ -381,8 +381,28 @@ class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
 
     @property
     def keeps_volumes(self) -> bool:
-        """Whether nodes may keep volumes for it: its own, or those that the image of a service declares."""
-        return bool(self.volumes or self.together) and not self.one_off  # which has those of its service
+        """Whether nodes may keep volumes for it; a one-off task has those of its service."""
+        return bool(self.volumes or self.may_have_unlisted_volumes) and not self.one_off
+
+    @property
+    def may_have_unlisted_volumes(self) -> bool:
+        """Whether only its node knows all of its volumes: those of its image, and its host folders."""
+        return bool(self.together or self.data_folders)
+
+    @property
+    def data_folders(self) -> tuple[Folder, ...]:
+        """The shared folders in which it keeps data; a task outside an app only leaves its results there."""
+        if not self.folders or self.one_off:
+            return ()
+        # Nodes do not always get the mode.
+        if not (
+            self.together
+            or self.schedule
+            or self.mode is Mode.SERVICE
+            or self.restart is RestartPolicy.ALWAYS
+        ):
+            return ()
+        return tuple(folder for folder in self.folders if not (folder.read_only or folder.source))
 
     @property
     def sidecar_of(self) -> str:
@@ -472,9 +492,11 @@ def with_current_domains(earlier: _Fields, current: WorkloadFields) -> _Fields:
 
 
 def with_schedule_of(workload: _Fields, other: WorkloadFields) -> _Fields:
-    """Return a workload with the backup schedule of another; its backup command belongs to its version."""
+    """Return a workload with the backup schedule of another; what is backed up belongs to its version."""
     own = workload.backup or BackupPolicy()
-    policy = msgspec.structs.replace(other.backup or BackupPolicy(), command=own.command)
+    policy = msgspec.structs.replace(
+        other.backup or BackupPolicy(), command=own.command, include=own.include, exclude=own.exclude
+    )
     if policy == own:
         return workload
     return msgspec.structs.replace(workload, backup=UNSET if policy == BackupPolicy() else policy)
@@ -556,7 +578,7 @@ def image_of(spec: WorkloadSpec) -> str:
 def _depends_on_mode(spec: WorkloadSpec) -> bool:
     """Return whether a node treats replicas by the mode of their workload."""
     if spec.mode is Mode.DAEMON:  # has one replica on a node, whose number its volumes do not depend on
-        return spec.keeps_volumes
+        return bool(spec.volumes or spec.together) and not spec.one_off
     return spec.mode is Mode.SERVICE and spec.restart is not RestartPolicy.ALWAYS
 
 

@@ -19,6 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.backup_layout import NO_ORIGIN, Origin
 from swarmlet.system import portable
 from swarmlet.system.private_files import release_pages, sync
 from swarmlet.transfer.archive_checksum import Checksum, matches
@@ -54,12 +55,21 @@ class Listed(msgspec.Struct, frozen=True):
 
 
 class Manifest(msgspec.Struct, frozen=True):
-    """The content of ``backup.json``; ``name`` is that of the application, ``made_ms`` Unix milliseconds."""
+    """The content of ``backup.json``; ``name`` is that of its directory, ``made_ms`` Unix milliseconds."""
 
     format: int
     name: str
     made_ms: int
     trees: tuple[Listed, ...]
+    origin: Origin = NO_ORIGIN
+
+
+class Label(NamedTuple):
+    """What the manifest says of a new backup."""
+
+    name: str
+    made_ms: int
+    origin: Origin = NO_ORIGIN
 
 
 class _Format(msgspec.Struct):
@@ -71,7 +81,7 @@ def file_name(name: str, made_ms: int) -> str:
     return f"{name}-{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime(made_ms // 1000))}.tar"
 
 
-def write_archive(staged: Staging, sources: Sequence[str], path: str, name: str, made_ms: int) -> int:
+def write_archive(staged: Staging, sources: Sequence[str], path: str, label: Label) -> int:
     """Write what some senders listed as the archive ``path``, and discard the staging; return the size.
 
     Raises:
@@ -83,7 +93,7 @@ def write_archive(staged: Staging, sources: Sequence[str], path: str, name: str,
         Listed(tree.name, tree.in_engine, tree.held, sum(map(data_size, entries)))
         for tree, entries in trees_of(staged.listing(sources))
     )
-    manifest, checksum = Manifest(FORMAT, name, made_ms, trees), Checksum()
+    manifest, checksum = Manifest(FORMAT, label.name, label.made_ms, trees, label.origin), Checksum()
     try:
         with staged.create(_UNFINISHED) as file:
             for data in _members(manifest, staged.listing(sources), staged.contents(sources)):

@@ -18,13 +18,13 @@ from swarmlet.transfer.tree_reader import Item
 _SOURCE: Final = "backup"
 
 
-def send_backup(channel: Channel, folder: str, name: str) -> None:
+def send_backup(channel: Channel, folder: str, name: str, cluster: str = "") -> None:
     """Send the backup with this name, or the last one of the application with this name.
 
     Raises:
         SwarmletError: ``SWL-608``: there is none; ``SWL-576``: it cannot be read; or the receiver failed.
     """
-    with reading(folder), opened_backup(folder, name) as (found, file):
+    with reading(folder), opened_backup(folder, name, cluster) as (found, file):
         size = os.fstat(file.fileno()).st_size
         entry = Entry(found.encode(), EntryKind.FILE, 0o600, size=size)
         root = Item(Entry(b"", EntryKind.DIRECTORY, 0o700))

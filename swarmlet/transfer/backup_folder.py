@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import os
 import stat
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
+from functools import lru_cache, partial
 from typing import IO, Final, NamedTuple
 
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
-from swarmlet.model.backup_layout import KEEP, protection_warning
+from swarmlet.model.backup_layout import KEEP, NO_ORIGIN, Origin, protection_warning
 from swarmlet.model.backups import BACKUP_NAME
-from swarmlet.model.names import few
+from swarmlet.model.names import few, to_node_name
 from swarmlet.system import portable
-from swarmlet.transfer.archive import read_manifest
+from swarmlet.transfer.archive import Label, file_name, open_archive, read_manifest
 
 #: The most backups in the list of a folder.
 MOST_LISTED: Final = 2000
@@ -35,14 +37,16 @@ def newest_backups(folder: str) -> dict[str, os.stat_result]:
 
 
 @contextlib.contextmanager
-def opened_backup(folder: str, name: str) -> Iterator[tuple[str, IO[bytes]]]:
+def opened_backup(folder: str, name: str, cluster: str = "") -> Iterator[tuple[str, IO[bytes]]]:
     """Yield the backup with this name, or the last one of the application with this name, and its name.
+
+    Backups of other clusters than ``cluster`` count only if that has none, as when it replaces a lost one.
 
     Raises:
         SwarmletError: ``SWL-608``: there is none; ``SWL-576``: it cannot be opened.
     """
     with reading(folder):
-        found = _find(folder, name)
+        found = _find(folder, name, cluster)
         file = os.fdopen(os.open(f"{folder}/{found}", os.O_RDONLY | portable.PLAIN_FILE), "rb")
     with file:
         if not stat.S_ISREG(os.fstat(file.fileno()).st_mode):
@@ -68,10 +72,35 @@ def _backups(folder: str) -> dict[str, str]:
     return {name[0]: name[1] for name in sorted(found, key=lambda name: name[2], reverse=True)}
 
 
-def _find(folder: str, name: str) -> str:
+def read_origin(folder: str, name: str) -> Origin:
+    """Return the origin of a backup; none if that cannot be read."""
+    try:
+        status = os.lstat(path := f"{folder}/{name}")
+        return _read_origin(path, status.st_size, status.st_mtime_ns)
+    except (SwarmletError, OSError):
+        return NO_ORIGIN
+
+
+@lru_cache(MOST_LISTED)  # a list must not wake a sleeping disk each time
+def _read_origin(path: str, *_stamp: int) -> Origin:
+    with os.fdopen(os.open(path, os.O_RDONLY | portable.PLAIN_FILE), "rb") as file:
+        return read_manifest(file.fileno(), path)[0].origin
+
+
+def name_new_backup(folder: str, label: Label) -> str:
+    """Return the name for a new backup. It has a later second, if another app's backup has the usual one."""
+    names = (file_name(label.name, made_ms) for made_ms in itertools.count(label.made_ms, 1000))
+    return next(name for name in names if read_origin(folder, name).may_be(label.origin))
+
+
+def _find(folder: str, name: str, cluster: str) -> str:
     backups = _backups(folder)
-    if found := next((file for file, application in backups.items() if name in {file, application}), None):
-        return found
+    if name in backups:
+        return name
+    files = [file for file, application in backups.items() if application == to_node_name(name)]
+    for wanted in (Origin(name, cluster), Origin(name), NO_ORIGIN):
+        if found := next((file for file in files if read_origin(folder, file).may_be(wanted)), None):
+            return found
     hint = (
         f"specify one of {few([*backups], 10)}"
         if backups
@@ -94,8 +123,16 @@ class Pruned(NamedTuple):
     protected: str
 
 
-def prune(folder: str, newest: str, keep: int, backed_up: Collection[str] | None) -> Pruned:
-    """Delete the old backups of an application after a new one was written. Protected ones do not count.
+def prune(
+    folder: str,
+    newest: str,
+    keep: int,
+    backed_up: Collection[str] | None,
+    is_whole: Callable[[str], bool] | None = None,
+) -> Pruned:
+    """Delete the old backups of an application after a new one was written.
+
+    Protected ones, and those of other apps and clusters, stay. Damaged ones do not count.
 
     Args:
         folder: The folder.
@@ -104,18 +141,30 @@ def prune(folder: str, newest: str, keep: int, backed_up: Collection[str] | None
         backed_up: The volumes that had a backup before, if that is known. Any other one has started empty, so
             the previous backup may have the last copy of its lost data, and is protected. So is one with a
             volume that the new backup lacks.
+        is_whole: Returns whether the backup with a name can be restored; by default, whether it is complete.
     """
     backups = _backups(folder)
-    earlier = [name for name in backups if backups[name] == backups.get(newest) and name != newest]
+    origin = read_origin(folder, newest)
+    named = (name for name in backups if backups[name] == backups.get(newest) and name != newest)
+    earlier = [name for name in named if read_origin(folder, name).may_be(origin)]
     protected = ""
     if earlier and backed_up is not None:
         continued = _volumes_in(folder, newest).intersection(backed_up)
         protected = _protect(folder, earlier[0]) if _volumes_in(folder, earlier[0]) - continued else ""
     counted = [name for name in earlier if not os.path.lexists(f"{folder}/{name}{KEEP}")]
-    deleted = tuple(reversed(counted[keep - 1 :])) if keep else ()
+    left, wanted = counted[:] if 0 < keep <= len(counted) else [], keep - 1
+    while left and wanted:
+        wanted -= (is_whole or partial(_is_complete, folder))(left.pop(0))
+    deleted = tuple(reversed(left))
     for name in deleted:
         os.unlink(f"{folder}/{name}")  # noqa: PTH108 - a text
     return Pruned(deleted, protected)
+
+
+def _is_complete(folder: str, name: str) -> bool:
+    with contextlib.suppress(SwarmletError, OSError), opened_backup(folder, name) as (_, file):
+        return bool(open_archive(file, name))
+    return False
 
 
 def _volumes_in(folder: str, name: str) -> set[str]:

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator
 from typing import IO, Final
 
 from swarmlet.errors import SwarmletError
+from swarmlet.model.backup_layout import NO_ORIGIN, Origin
 from swarmlet.transfer.backup_folder import opened_backup
 from swarmlet.transfer.messages import DIGEST, digest_of
 from swarmlet.transfer.staging import BASIS_INDEX, Basis, Staging, staging
@@ -23,14 +24,17 @@ _UNFINISHED: Final = f"{BASIS_INDEX}.new"
 
 
 @contextlib.contextmanager
-def backup_staging(folder: str, name: str, check: Callable[[], None] = lambda: None) -> Iterator[Staging]:
+def backup_staging(
+    folder: str, name: str, origin: Origin = NO_ORIGIN, check: Callable[[], None] = lambda: None
+) -> Iterator[Staging]:
     """Open the staging directory for a backup of the application ``name``; raise as :func:`staging`.
 
     ``check`` is called while the last backup is read, and raises to end that.
     """
-    with staging(os.path.join(folder, f".{name}.partial")) as staged, contextlib.ExitStack() as stack:  # noqa: PTH118
+    own = digest_of(f"{origin.cluster} {origin.app}".encode()).hex()[:8]  # others may have the same name
+    with staging(f"{folder}/.{name}.{own}.partial") as staged, contextlib.ExitStack() as stack:
         try:
-            found, file = stack.enter_context(opened_backup(folder, name))
+            found, file = stack.enter_context(opened_backup(folder, origin.app or name, origin.cluster))
         except SwarmletError:  # there is none, so everything is sent
             pass
         else:

@@ -16,7 +16,7 @@ import msgspec
 from swarmlet.model.folder_listing import Found, Listed
 from swarmlet.transfer.messages import LENGTH, MOST_BYTES, Chunk, Entry, EntryKind, Message, packed
 from swarmlet.transfer.tree_editor import examine, exchange
-from swarmlet.transfer.tree_merge import conflicts, merge
+from swarmlet.transfer.tree_merge import MOST_CONFLICTS, Overlaid, conflicts, merge, overlay
 from swarmlet.transfer.tree_reader import ChangedError, Item, directory_items, file_items
 from swarmlet.transfer.tree_writer import OwnerError, write_directory
 
@@ -83,6 +83,20 @@ class Merged(Message, frozen=True, tag="merged"):
     losses: list[tuple[str, ...]]
 
 
+class Overlay(Message, frozen=True, tag="overlay"):
+    """Precedes the entries for a directory that may have others, as ``overlay`` writes them."""
+
+    path: str
+    replaces: bool
+    deletes: bool
+
+
+class Overlain(Message, frozen=True, tag="overlain"):
+    """Answers :class:`Overlay`."""
+
+    result: Overlaid
+
+
 class End(Message, frozen=True, tag="end"):
     """Follows the last entry; it also answers :class:`Write`, with what was not kept."""
 
@@ -106,10 +120,8 @@ class Raised(Message, frozen=True, tag="raised"):
 
 
 _EXCEPTIONS: Final = {kind.__name__: kind for kind in (ChangedError, OwnerError, RecursionError)}
-_Request = Read | FindChange | Write | Examine | Exchange | Merge
-_Any = _Request | Changed | Examined | Merged | Entry | Chunk | End | Raised
-#: The most conflicts that an answer names for one directory.
-_MOST_CONFLICTS: Final = 6
+_Request = Read | FindChange | Write | Examine | Exchange | Merge | Overlay
+_Any = _Request | Changed | Examined | Merged | Overlain | Entry | Chunk | End | Raised
 _DECODER: Final = msgspec.msgpack.Decoder(_Any)
 
 
@@ -181,13 +193,16 @@ def _answer(request: _Any, source: IO[bytes], sink: IO[bytes]) -> None:
             sink.write(packed(Changed(_find_change_ns(path) // 1_000_000)))
         case Write(path):
             sink.write(packed(End(write_directory(received_items(source.read), path))))
+        case Overlay(path, replaces, deletes):
+            result = overlay(received_items(source.read), path, replaces=replaces, deletes=deletes)
+            sink.write(packed(Overlain(result)))
         case Examine(root, name):
             sink.write(packed(Examined(examine(root, name))))
         case Exchange(root, name, old, new):
             is_done = exchange(root, name, old, new, _chunks(source.read))
             sink.write(packed(End(() if is_done else ("the entry",))))
         case Merge(pairs):
-            found = [tuple(islice(conflicts(*pair), _MOST_CONFLICTS)) for pair in pairs]
+            found = [tuple(islice(conflicts(*pair), MOST_CONFLICTS)) for pair in pairs]
             sink.write(packed(Merged(found, [] if any(found) else merge(pairs))))
 
 

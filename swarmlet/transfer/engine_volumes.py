@@ -29,6 +29,8 @@ from swarmlet.transfer.copier_main import (
     FindChange,
     Merge,
     Merged,
+    Overlain,
+    Overlay,
     Raised,
     Read,
     Write,
@@ -37,6 +39,7 @@ from swarmlet.transfer.copier_main import (
     send_items,
 )
 from swarmlet.transfer.messages import CHUNK, Chunk, packed
+from swarmlet.transfer.tree_merge import Overlaid
 from swarmlet.transfer.tree_reader import ChangedError, Item
 
 #: Each mount lies below this, by its number.
@@ -94,7 +97,16 @@ class Copier:
 
     def write(self, mount: int, items: Iterable[Item]) -> tuple[str, ...]:
         """Write a tree into an empty mount; return what was not kept."""
-        pending, answers = bytearray(packed(Write(f"{_MOUNTS}/{mount}"))), select.poll()
+        self._send_tree(Write(f"{_MOUNTS}/{mount}"), items)
+        return self.answer()
+
+    def overlay(self, mount: int, items: Iterable[Item], *, replaces: bool, deletes: bool) -> Overlaid:
+        """Write a tree over a mount, as ``tree_merge.py`` does."""
+        self._send_tree(Overlay(f"{_MOUNTS}/{mount}", replaces, deletes), items)
+        return self._expect(Overlain).result
+
+    def _send_tree(self, request: Write | Overlay, items: Iterable[Item]) -> None:
+        pending, answers = bytearray(packed(request)), select.poll()
         answers.register(self._connection, select.POLLIN)
 
         def gather(data: bytes) -> None:
@@ -107,7 +119,6 @@ class Copier:
 
         send_items(gather, items)
         self._send(pending)
-        return self.answer()
 
     def find_change_ms(self, mount: int) -> int:
         """Return when anything in a mount changed last, in Unix milliseconds."""

@@ -19,7 +19,7 @@ from swarmlet.model.backups import RestoreOptions, RestorePlan, RestoreRequest
 from swarmlet.model.deployment_view import ChangeView
 from swarmlet.model.in_place import why_not_copied
 from swarmlet.model.names import few
-from swarmlet.model.redeploy_request import differences_of_copy, unpublished
+from swarmlet.model.redeploy_request import differences_of_copy, replace_folders, unpublished
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.sizes import amount
 from swarmlet.model.warning_classes import Chosen, Harmless, Tolerated, WarningText
@@ -84,7 +84,8 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
         described = described._replace(deployment=target.in_place(described.deployment))
         target.warn(Tolerated.HOST_FOLDERS.note(warning))
     choice = restore_choices.choose(manifest, described, options)
-    for sentence in differences_of_copy(described.deployment) if choice.is_copy else ():
+    original = replace_folders(described.deployment, (tree.name for tree in described.volumes))
+    for sentence in differences_of_copy(original) if choice.is_copy else ():
         target.say(sentence)
     target.say(f"{summary.file} contains {manifest.name} as of {instant(manifest.made_ms // 1000)}")
     sizes = {tree.name: tree.size for tree in described.volumes}

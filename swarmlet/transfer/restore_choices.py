@@ -64,7 +64,10 @@ def choose(manifest: Manifest, described: Description, options: RestoreOptions) 
     name = "" if options.name in {None, manifest.name} else options.name or ""
     if name:
         own = {image: image_of_copy(image, name) for image in images}
-        deployment, images = as_copy(deployment, name, own), {own[one]: images[one] for one in own}
+        deployment, images = (
+            as_copy(deployment, name, own, [tree.name for tree in volumes]),
+            {own[one]: images[one] for one in own},
+        )
     only_workload = "" if deployment.app else name
     trees = {tree.name: _tree_of(tree.name, only_workload) for tree in volumes if tree.name in chosen}
     request = RestoreRequest(
@@ -73,6 +76,7 @@ def choose(manifest: Manifest, described: Description, options: RestoreOptions) 
         node=options.to,
         replace=options.replace,
         only=bool(options.only),
+        clean=options.clean or UNSET,
         identities={only_workload or one: identity for one, identity in identities.items()} or UNSET,
         done=UNSET if done is None else done,
         made_ms=UNSET if name else manifest.made_ms,

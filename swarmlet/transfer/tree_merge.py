@@ -1,4 +1,4 @@
-"""Copies directories into others that may have files already, and never replaces one of those.
+"""Copies directories into others that may have files already.
 
 It runs in the copier, which has nothing else mounted: a link that appears meanwhile leads nowhere.
 """
@@ -7,8 +7,9 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Iterator, Sequence
-from typing import Final
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -24,6 +25,8 @@ from swarmlet.transfer.tree_writer import write_directory
 #: The directory in a target that has the copy until it is whole.
 _DRAFT: Final = ".swarmlet-copy"
 _MOST_LOSSES: Final = 10
+#: The most conflicts that are named for one directory.
+MOST_CONFLICTS: Final = 6
 
 
 def conflicts(source: str, target: str) -> Iterator[bytes]:
@@ -37,7 +40,7 @@ def conflicts(source: str, target: str) -> Iterator[bytes]:
 
 
 def merge(pairs: Sequence[tuple[str, str]]) -> list[tuple[str, ...]]:
-    """Copy each source into its target; return what each target did not keep.
+    """Copy each source into its target, and replace no file; return what each target did not keep.
 
     No target changes before all copies are whole and on the disk. An unused target gets the owner and the
     mode of its source, unless that belongs to root. One target may lie in another.
@@ -56,8 +59,7 @@ def merge(pairs: Sequence[tuple[str, str]]) -> list[tuple[str, ...]]:
         for (_, target), draft in zip(pairs, drafts, strict=True):
             root = os.lstat(draft)
             if root.st_uid and target in unused:
-                os.chown(target, root.st_uid, root.st_gid)
-                os.chmod(target, stat.S_IMODE(root.st_mode))
+                _copy_access(root, target)
         for number, ((_, target), draft) in enumerate(zip(pairs, drafts, strict=True)):
             losses[number] += tuple(_move_missing(draft, target))[:_MOST_LOSSES]
     finally:
@@ -66,6 +68,82 @@ def merge(pairs: Sequence[tuple[str, str]]) -> list[tuple[str, ...]]:
     for _, target in pairs:
         sync_file_system(target)
     return losses
+
+
+class Overlaid(NamedTuple):
+    """The files for which a tree was refused; or else what was not kept, and how many others stay."""
+
+    conflicts: tuple[bytes, ...] = ()
+    losses: tuple[str, ...] = ()
+    extras: int = 0
+
+
+def overlay(items: Iterable[Item], target: str, *, replaces: bool, deletes: bool) -> Overlaid:
+    """Write a tree over a directory, which does not change before the whole tree is on the disk.
+
+    Args:
+        items: The entries of the tree.
+        target: The directory. If it is unused, it gets the owner and the mode of the tree.
+        replaces: Whether files that differ are replaced; if not, nothing changes when there are any.
+        deletes: Whether entries that the tree lacks are deleted.
+
+    Raises:
+        OSError: A file cannot be read or written.
+        OwnerError: A file cannot get its owner.
+    """
+    draft = f"{target}/{_DRAFT}"
+    try:
+        _remove(draft)
+        is_unused, losses = _is_unused(target), write_directory(map(_without_rights, items), draft)
+        found = conflicts(draft, target) if not replaces else () if deletes else _list_hidden(draft, target)
+        if refused := tuple(islice(found, MOST_CONFLICTS)):
+            return Overlaid(refused)
+        if is_unused and (root := os.lstat(draft)).st_uid:
+            _copy_access(root, target)
+        extras = _move_over(draft, target, deletes=deletes)
+    finally:
+        _remove(draft)
+    sync_file_system(target)
+    return Overlaid((), losses, extras)
+
+
+def _list_hidden(source: str, target: str, below: str = "") -> Iterator[bytes]:
+    """Yield the directories of a target in whose place a source has a file."""
+    for name in os.listdir(source):
+        if _is_directory(place := f"{target}/{name}"):
+            inner = f"{source}/{name}"
+            yield from (
+                _list_hidden(inner, place, f"{below}{name}/")
+                if _is_directory(inner)
+                else [os.fsencode(below + name)]
+            )
+
+
+def _move_over(source: str, target: str, *, deletes: bool) -> int:
+    """Move all entries of a directory into another; return how many entries only that one still has."""
+    names, count = os.listdir(source), 0
+    for name in set(os.listdir(target)).difference(names, [_DRAFT]):
+        if deletes:
+            _remove(f"{target}/{name}")
+        else:
+            count += 1
+    for name in names:
+        inner, place = f"{source}/{name}", f"{target}/{name}"
+        if _is_directory(inner) and _is_directory(place):
+            status = os.lstat(inner)
+            count += _move_over(inner, place, deletes=deletes)
+            _copy_access(status, place)
+            continue
+        if _is_directory(inner) or _is_directory(place):
+            _remove(place)
+        os.rename(inner, place)
+    return count
+
+
+def _copy_access(status: os.stat_result, path: str) -> None:
+    if (status.st_uid, status.st_gid) != ((there := os.lstat(path)).st_uid, there.st_gid):
+        os.chown(path, status.st_uid, status.st_gid)
+    os.chmod(path, stat.S_IMODE(status.st_mode))
 
 
 def _without_rights(item: Item) -> Item:

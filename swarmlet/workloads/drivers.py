@@ -162,7 +162,12 @@ class Drivers:
 
             return EngineVolumes(engine(), node, contents)
 
-        volumes = Volumes(volumes_root(settings.data_dir, node.cluster_id), clock, engine_volumes)
+        volumes = Volumes(
+            volumes_root(settings.data_dir, node.cluster_id),
+            clock,
+            engine_volumes,
+            lambda: settings.sharing().folders,
+        )
         work.volumes = volumes.usage
         gpus, devices = Gpus(settings.gpus, node.name, ask), DeviceProvider(settings.devices, node)
         secrets = Secrets(contents.sealed, node)

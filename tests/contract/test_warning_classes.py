@@ -20,7 +20,7 @@ SOURCE = Path(__file__).parents[2] / "swarmlet"
 TEXTS = {str(path.relative_to(SOURCE)): path.read_text() for path in SOURCE.rglob("*.py")}
 #: How many places in the code give each known exception. Lower a number when you fix one; never raise it.
 KNOWN_EXCEPTIONS = {
-    "HOST_FOLDERS": 6,
+    "HOST_FOLDERS": 4,
     "OTHER_VOLUME": 8,
     "PARTIAL_BACKUP": 5,
     "INEXACT_RESTORE": 8,

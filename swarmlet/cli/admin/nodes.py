@@ -251,7 +251,7 @@ def _remove(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> 
     render.out(node.name)
     render.say(f"removed {node.name}; the cluster refuses its certificate from now on")
     if node.profile.volumes:
-        names = ", ".join(f"{volume.name} of {volume.workload}" for volume in node.profile.volumes[:5])
+        names = ", ".join(one.folder or f"{one.name} of {one.workload}" for one in node.profile.volumes[:5])
         render.warn(
             f"these volumes stay on the node's disk: {names}. If the node joins again, their workloads "
             "reuse them, unless they have newer data elsewhere"
@@ -422,11 +422,6 @@ def _move_volumes(node: str, api: Api, render: Renderer) -> None:
     """Move the work that has volumes on a node to other nodes, with its data."""
     from swarmlet.client import transfers  # noqa: PLC0415 - other commands on nodes need none of it
 
-    name, items = api.nodes.get(node).name, api.workloads.list().items
-    moving = (one for one in items if one.spec.mode is not Mode.DAEMON and one.spec.folders)
-    transfers.warn_of_folders(
-        (one for one in moving if any(replica.node == name for replica in one.assignments)), render
-    )
     if job := transfers.begin_move(api, node):
         render.say(transfers.follow(api, render, job).stage)
 

@@ -64,7 +64,7 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         return Exit.DONE
     plan = api.volumes.backup_plan(args.app)
     path = _path_of(args, plan)
-    with backup_staging(str(path.parent), plan.name) as staged:
+    with backup_staging(str(path.parent), plan.name, plan.origin) as staged:
         try:
             for source in plan.sources:
                 work = partial(receive_into, staged, Progress(f"downloading from {source}", render))
@@ -73,8 +73,9 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             render.say(f"run the same command again to resume from {staged.path}")
             raise
         refuse_updated(plan.images, _images_now(api, args.app))
-        size = archive.write_archive(staged, plan.sources, str(path), plan.name, plan.now_ms)
-        deleted, protected = backup_folder.prune(str(path.parent), path.name, args.keep or 0, plan.backed_up)
+        size = archive.write_archive(staged, plan.sources, str(path), _label(plan))
+        keep = 0 if plan.is_partial else args.keep or 0
+        deleted, protected = backup_folder.prune(str(path.parent), path.name, keep, plan.backed_up)
     render.out(str(path))
     render.say(
         f"backed up {plan.name} ({amount(size)}, verified); the file also contains the app's passwords"
@@ -106,6 +107,10 @@ def _refuse_contradictions(args: argparse.Namespace) -> None:
         )
 
 
+def _label(plan: BackupPlan) -> archive.Label:
+    return archive.Label(plan.name, plan.now_ms, plan.origin)
+
+
 def _images_now(api: Api, app: str) -> dict[str, str]:
     try:
         return api.volumes.backup_plan(app).images
@@ -121,7 +126,7 @@ def _path_of(args: argparse.Namespace, plan: BackupPlan) -> Path:
     """
     target = args.target or "."
     is_folder = Path(target).is_dir() or target.endswith(("/", os.sep))
-    path = Path(target, archive.file_name(plan.name, plan.now_ms)) if is_folder else Path(target)
+    path = Path(target, backup_folder.name_new_backup(target, _label(plan))) if is_folder else Path(target)
     if target == "-" or os.path.lexists(path):
         detail = (
             "a backup cannot be written to standard output: it needs a file"

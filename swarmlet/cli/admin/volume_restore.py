@@ -47,6 +47,13 @@ def add_restore(parser: Parser) -> None:
         "--replace", action="store_true", help="overwrite the app's current data, which is then lost"
     )
     parser.add_argument(
+        "--clean",
+        action="append",
+        default=[],
+        metavar="PATH",
+        help="in this host folder, also delete the files that the backup lacks; repeatable",
+    )
+    parser.add_argument(
         "--dry-run", action="store_true", help="only check the backup, and show what would be restored where"
     )
     parser.add_argument("--detach", "-d", action="store_true", help="do not wait until the app runs")
@@ -61,7 +68,12 @@ def restore(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             f"to restore onto that node, use  --to {args.node}",
         )
     options = RestoreOptions(
-        to=args.to, replace=args.replace, only=tuple(args.only), name=args.name, dry_run=args.dry_run
+        to=args.to,
+        replace=args.replace,
+        only=tuple(args.only),
+        clean=tuple(args.clean),
+        name=args.name,
+        dry_run=args.dry_run,
     )
     if args.folder:
         options = FolderRestoreRequest(**asdict(options), folder=args.folder, node=args.node)

@@ -61,10 +61,10 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         return [*headers, *["APP"] * has_apps, "NOTE"], [
             [
                 volume.name,
-                volume.workload,
+                volume.service or volume.workload,
                 str(volume.replica),
                 f"{volume.node} (lost)" if volume.lost else volume.node,
-                "?" if is_unmeasured(volume) else amount(volume.size),
+                "-" if volume.folder else "?" if is_unmeasured(volume) else amount(volume.size),
                 "-" if volume.limit is None else amount(volume.limit),
                 "now" if volume.used_by else f"{age(max(0, now_ms - volume.used_ms))} ago",
                 f"{age(max(0, now_ms - volume.backed_up_ms))} ago" if volume.backed_up_ms else "never",
@@ -114,12 +114,15 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     for volume in volumes:
         if volume.used_by is not None:
             raise error(
-                Code.VOLUME_IN_USE, name=volume.name, workload=volume.workload, replica=str(volume.replica)
+                Code.VOLUME_IN_USE,
+                name=volume.name,
+                workload=volume.shown_workload,
+                replica=str(volume.replica),
             )
-    if not args.yes:
+    if not args.yes and (asked := [volume for volume in volumes if volume.lost or not volume.folder]):
         summary = ", ".join(
             f"{_full_name(volume)}, replica {volume.replica}, on {volume.node} ({amount(volume.size)})"
-            for volume in volumes
+            for volume in asked
         )
         if all(volume.lost for volume in volumes):
             what, otherwise = (
@@ -133,6 +136,8 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     for volume in volumes:
         api.volumes.remove(volume.node_uid, volume.workload, volume.replica, volume.name)
         render.out(f"{_full_name(volume)} on {volume.node} removed")
+        if volume.folder and not volume.lost:
+            render.say(f"the files in {volume.folder} are kept")
     return Exit.DONE
 
 
@@ -141,7 +146,11 @@ def _is_of_app(volume: VolumeView, app: str | None) -> bool:
 
 
 def _full_name(volume: VolumeView) -> str:
-    return f"{volume.workload}/{volume.name}"
+    return f"{volume.shown_workload}/{volume.name}"
+
+
+def _has_owner(volume: VolumeView, name: str) -> bool:
+    return name in {"", volume.workload, volume.service}
 
 
 def _selected(args: argparse.Namespace, items: tuple[VolumeView, ...]) -> list[VolumeView]:
@@ -154,15 +163,19 @@ def _selected(args: argparse.Namespace, items: tuple[VolumeView, ...]) -> list[V
         for volume in items
         if (args.volume is None or volume.name == name)
         and _is_of_app(volume, args.app)
-        and ((app, service) == (volume.app, volume.service) if app else owner in {"", volume.workload})
+        and ((app, service) == (volume.app, volume.service) if app else _has_owner(volume, service))
         and args.replica in {None, volume.replica}
         and args.node in {None, volume.node, volume.node_uid}
     ]
+    if owner and not app:  # the name that messages show comes first, then the name on nodes
+        shown = [volume for volume in selected if volume.shown_workload == service]
+        selected = shown or [volume for volume in selected if volume.workload == service] or selected
     if not selected:
         raise error(Code.VOLUME_NOT_FOUND, name=args.volume or f"of {args.app}")
     if args.volume is None:
         return selected
     names = sorted({_full_name(volume) for volume in selected})
-    if len(names) > 1:
+    if len({volume.workload for volume in selected}) > 1:
+        names = names if names[1:] else sorted({f"{volume.workload}/{volume.name}" for volume in selected})
         raise error(Code.AMBIGUOUS, name=args.volume, matches=", ".join(names))
     return [volume for volume in selected if volume.lost] or selected

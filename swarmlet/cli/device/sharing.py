@@ -47,8 +47,9 @@ def add_share(parser: Parser) -> None:
     parser.add_argument(
         "folders",
         nargs="*",
-        metavar="[NAME=]PATH[:ro]",
-        help="a host folder to share (add :ro for read-only); omit it to list the host folders",
+        metavar="[NAME=]PATH[:ro|:common]",
+        help="a host folder to share (add :ro for read-only, or :common for storage that other nodes mount"
+        " too); omit it to list the host folders",
     )
     add_output(parser, ("table", "json", "yaml"))
     parser.set_defaults(run=share)
@@ -94,7 +95,10 @@ def share(args: argparse.Namespace, render: Renderer) -> Exit:
         )
     if new:
         _open_service(config.data_dir, render)
-    rows = [[one.name, one.path, "read-only" if one.read_only else "read-write"] for one in now.folders]
+    rows = [
+        [one.name, one.path, "read-only" if one.read_only else "read-write" + ", common" * one.common]
+        for one in now.folders
+    ]
     render.emit(
         {"apiVersion": API_VERSION, "items": [folder._asdict() for folder in now.folders]},
         args.output,
@@ -192,10 +196,10 @@ def _whole(path: str) -> str:
 
 
 def _folder_of(entry: str) -> ListedFolder:
-    name, path, read_only = re.findall(r"(?s)\A(?:([^/=]*)=)?(.*?)(:ro)?\Z", entry)[0]
+    name, path, access = re.findall(r"(?s)\A(?:([^/=]*)=)?(.*?)(:ro|:common)?\Z", entry)[0]
     if not path:
         raise usage_error(f"{entry!r} does not contain a folder path", "swarmlet share /srv/films")
-    return ListedFolder(name, _whole(path), bool(read_only))
+    return ListedFolder(name, _whole(path), access == ":ro", access == ":common")
 
 
 def _prepare(folder: ListedFolder, data_dir: str, render: Renderer) -> None:

@@ -15,7 +15,12 @@ from swarmlet.coordinator.store.backup_records import BACKUP, INTO_FOLDER
 from swarmlet.coordinator.store.commands import SetAvailability
 from swarmlet.coordinator.store.work_commands import EnterReplica
 from swarmlet.coordinator.transfers import backups, move_plans
-from swarmlet.coordinator.transfers.application_lookup import Application, application_named, application_of
+from swarmlet.coordinator.transfers.application_lookup import (
+    Application,
+    application_named,
+    application_of,
+    make_origin,
+)
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.move_plans import Unit
 from swarmlet.coordinator.transfers.moves import Move
@@ -113,6 +118,8 @@ async def backup_plan(context: Context, ref: str) -> BackupPlan:
         warnings=warnings,
         backed_up=backups.backed_up_trees(context.services.cluster, application),
         images=data_images(context.services.cluster, application),
+        origin=make_origin(context.services.cluster, application.title),
+        is_partial=bool(backups.without_command(context.services.cluster, application)),
     )
 
 
@@ -141,7 +148,9 @@ async def back_up(context: Context, ref: str, request: BackupRequest) -> Transfe
     lender = backups.lender_of(context.services.cluster, request)
     await record(context, application.name, INTO_FOLDER + request.folder, lender.name)
     work = partial(backups.back_up, _steps(context), application, request)
-    return start_job(context, f"the backup of {application.name}", _names(application), work, can_cancel=True)
+    return start_job(
+        context, f"the backup of {application.title}", _names(application), work, can_cancel=True
+    )
 
 
 # ---- the streams of a restore that a client sends
@@ -213,7 +222,7 @@ def _requested_units(context: Context, request: MoveRequest, target: NodeRecord)
             for node in cluster.nodes.values()
             if node.node_uid != target.node_uid and node.state not in PAST
         )
-        earlier = " && ".join(filter(None, (move_plans.removal(unit, node) for node in others)))
+        earlier = " && ".join(filter(None, (move_plans.removal(cluster, unit, node) for node in others)))
         hint = f"nothing needs to move; to delete the old copy of its data:  {earlier}"
         raise invalid_request(
             f"{unit.name} is already on {target.name}", hint if earlier else "nothing needs to move"

@@ -14,11 +14,11 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.scheduling.volume_affinity import at_home
 from swarmlet.coordinator.state.backup_folders import backup_node_state, is_backup_damaged
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.instances import list_users
 from swarmlet.coordinator.state.lost_volumes import Loss, error_of, losses, outdated_with
+from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import known_on, volumes_of
-from swarmlet.coordinator.state.volume_owners import find_owner
+from swarmlet.coordinator.state.volume_owners import find_user, name_user, name_volume
 from swarmlet.coordinator.store.work_commands import EnterReplica, Steer, SteerWorkload
 from swarmlet.coordinator.transfers.application_lookup import backup_name_of
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
@@ -31,7 +31,7 @@ from swarmlet.model.offsite import is_offsite
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.volume_list import VolumeList, VolumeView
-from swarmlet.model.volumes import LOST, Kept, Key, NodeVolumes, key_of
+from swarmlet.model.volumes import LOST, Kept, Key, NodeVolumes, key_of, name_folder_volume
 from swarmlet.model.workload import WorkloadSpec
 
 #: Seconds for a node to measure its volumes, or to remove one.
@@ -91,7 +91,7 @@ async def remove(context: Context, ref: str, key: Key) -> VolumeList:
         await _await_change(context, lambda: _view(cluster, node, volume).used_by is None)
     view = _view(cluster, node, volume)
     if view.used_by is not None:
-        raise error(Code.VOLUME_IN_USE, name=name, workload=workload, replica=str(replica))
+        raise error(Code.VOLUME_IN_USE, name=name, workload=name_user(cluster, key), replica=str(replica))
     _refuse_older_copy(cluster, node, volume)
     record = EnterReplica(
         at_ms=context.services.clock.wall_ms(),
@@ -144,12 +144,13 @@ def _refuse_older_copy(cluster: ClusterState, node: NodeRecord, volume: Kept) ->
         if (loss.node_uid, loss.volume.key) != (node.node_uid, volume.key) or not loss.older_uid:
             continue
         if cluster.homes.copies(volume.key)[loss.older_uid].used_ms < volume.used_ms:
-            older, name = cluster.called(loss.older_uid), f"{volume.workload}/{volume.name}"
+            older, name = cluster.called(loss.older_uid), name_volume(cluster, volume.key)
             replica = f" --replica {volume.replica}" if volume.replica else ""
             raise invalid_request(
                 f"{older} has an older copy of {name}, and the replica might start with that copy",
                 f"to delete that copy, run  stratoswarm volume rm {name} --node {older}{replica}  or, to use"
-                f" it, run  stratoswarm migrate {volume.workload} --to {older}{replica} --leave-volumes",
+                f" it, run  stratoswarm migrate {name_user(cluster, volume.key)} --to {older}{replica}"
+                " --leave-volumes",
             )
 
 
@@ -180,8 +181,7 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
         for volume in spec.volumes:
             if key_of(spec, record.replica, volume) == kept.key:
                 used_by, limit = record.assignment_id, volume.size_mb
-    user = next((row.spec for row in list_users(cluster.whole, kept.key) if not row.rollout.dropped), None)
-    owner = user or find_owner(cluster, kept.workload, kept.name)
+    owner = find_user(cluster, kept.key)
     app, service = (owner.app, owner.own_name) if owner and owner.app else ("", "")
     backup_node = backup_node_state(cluster, kept)
     is_removed = backup_node in PAST
@@ -206,6 +206,8 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
         backup_offline=backup_node is NodeState.DOWN,
         backup_name=backup_name,
         next_step=error_of(cluster, Loss(node.node_uid, kept)).next if kept.lost else "",
+        folder=kept.folder or "",
+        shown_workload=shown_name(cluster, owner) if owner else kept.workload,
         leftover=used_by is None and not kept.lost and is_leftover(cluster, node.node_uid, kept.key),
     )
 
@@ -229,7 +231,7 @@ async def leave(context: Context, node: NodeRecord, hint: str, *, agreed: bool) 
     replicas_here, declared = list(at_home(cluster, node.node_uid)), _declared(cluster, node)
     with_data = [one for one in replicas_here if not is_offsite(one[0].spec)]  # that has only a cache
     if (with_data or declared) and not agreed:
-        raise left_behind(node, with_data, hint, declared)
+        raise left_behind(cluster, node, with_data, hint, declared)
     replicas: dict[str, list[int]] = {}
     for workload, replica in replicas_here:
         replicas.setdefault(workload.workload_id, []).append(replica)
@@ -254,25 +256,36 @@ def left(cluster: ClusterState, workload: WorkloadRecord, replicas: Iterable[int
 
 
 def _declared(cluster: ClusterState, node: NodeRecord) -> list[Key]:
-    """Return the volumes of the replicas on a node that run together: their images may declare some."""
+    """Return the volumes of the replicas on a node that may have more than they list."""
     specs = (
         (cluster.version(record.workload_id, record.version).spec, record.replica)
         for record in cluster.live_on(node.node_uid)
     )
     owners = {
-        (spec.name, replica) for spec, replica in specs if spec.together and spec.mode is not Mode.DAEMON
+        (spec.name, replica)
+        for spec, replica in specs
+        if spec.may_have_unlisted_volumes and spec.mode is not Mode.DAEMON
     }
     return [volume.key for volume in volumes_of(node) if volume.key[:2] in owners]
 
 
 def left_behind(
-    node: NodeRecord, replicas: Iterable[tuple[WorkloadRecord, int]], hint: str, declared: Iterable[Key] = ()
+    cluster: ClusterState,
+    node: NodeRecord,
+    replicas: Collection[tuple[WorkloadRecord, int]],
+    hint: str,
+    declared: Iterable[Key] = (),
 ) -> SwarmletError:
     """Return the refusal to leave the volumes of these replicas, and ``declared`` ones, on a node."""
     sizes = {volume.key: volume.size for volume in volumes_of(node)}
     keys = [key_of(row.spec, replica, volume) for row, replica in replicas for volume in row.spec.volumes]
+    keys += (
+        (row.spec.name, replica, name_folder_volume(folder))
+        for row, replica in replicas
+        for folder in row.spec.data_folders
+    )
     names = [
-        f"{key[2]} of {key[0]}, replica {key[1]}{_size_text(sizes.get(key, 0))}"
+        f"{key[2]} of {name_user(cluster, key)}, replica {key[1]}{_size_text(sizes.get(key, 0))}"
         for key in dict.fromkeys((*keys, *declared))
     ]
     return error(Code.VOLUME_LEFT_BEHIND, node=node.name, volumes=few(names, 5), hint=hint)
@@ -300,4 +313,4 @@ def _mounts(spec: WorkloadSpec, replica: int, kept: Kept) -> bool:
     """Return whether a replica may have had a volume; only nodes know those that an image declares."""
     if kept.replica != (0 if spec.mode is Mode.DAEMON else replica):
         return False
-    return bool(spec.together) or any(volume.name == kept.name for volume in spec.volumes)
+    return spec.may_have_unlisted_volumes or any(volume.name == kept.name for volume in spec.volumes)

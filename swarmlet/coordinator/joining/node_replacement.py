@@ -13,6 +13,7 @@ from swarmlet.coordinator.state.lost_volumes import is_of_daemon
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import known_on
+from swarmlet.coordinator.state.volume_owners import name_volume
 from swarmlet.errors import invalid_request
 from swarmlet.model.constraints import explain, parse_constraint
 from swarmlet.model.membership import ONLINE, PAST, Availability, NodeState
@@ -61,7 +62,7 @@ def consequences(cluster: ClusterState, node: NodeRecord) -> Iterator[str]:
             " its workloads"
         )
     needed = (volume for volume in known_on(node) if not is_leftover(cluster, node.node_uid, volume.key))
-    if volumes := sorted({f"{volume.workload}/{volume.name}" for volume in needed}):
+    if volumes := sorted({name_volume(cluster, volume.key) for volume in needed}):
         way = "to restore a backup afterwards, run  stratoswarm volume restore FILE"
         if node.state is NodeState.READY:
             way = "to save them first:  stratoswarm volume backup APP"

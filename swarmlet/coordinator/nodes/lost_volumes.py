@@ -10,6 +10,7 @@ from typing import Final
 from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import losses, predecessors, why_lost
+from swarmlet.coordinator.state.volume_owners import name_volume
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.errors import SwarmletError
@@ -57,10 +58,11 @@ class LostVolumes:
                     logger.error("a volume is lost", extra={"why": why})
                     self._tell("volume-lost", place[0], why)
                 for node_uid, key in sorted(self._told - found.keys()):
+                    name = name_volume(self._cluster, key)
                     self._tell(
                         "volume-settled",
                         node_uid,
-                        f"the lost volume {key[0]}/{key[2]} was found again, or was abandoned",
+                        f"the lost volume {name} was found again, or was abandoned",
                     )
                 self._told = set(found)
                 for node, target in self._inheritances({node_uid for node_uid, _ in found}):

@@ -85,5 +85,6 @@ def _with_lost(
         # An agent that has just started has measured nothing yet.
         volumes.append(replace(volume, size=volume.size or before.get(volume.key, volume).size))
         before.pop(volume.key, None)
-    lost = [replace(volume, lost=True) for volume in before.values() if volume.lost or is_whole]
+    # A node forgets a host folder that has become common storage.
+    lost = [replace(one, lost=True) for one in before.values() if one.lost or (is_whole and not one.folder)]
     return (*volumes, *lost[:MOST]) or UNSET

@@ -3,7 +3,7 @@
 A replica belongs to the last node that it ran on, and a new one to the last node of an earlier workload of
 the same name. It starts elsewhere, with empty volumes, only after an administrator allowed it
 (``Rollout.left``), or with its volumes after they were copied there (``Rollout.moved``). Volumes that
-an image declares count once a node has reported them.
+an image declares, and host folders, count once a node has reported them.
 """
 
 from __future__ import annotations
@@ -38,6 +38,8 @@ def home_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> No
     if not is_tied:
         return None
     owned_by = owners(workload.spec, replica) or {(workload.spec.name, replica)}
+    if workload.spec.data_folders:
+        owned_by |= {(workload.spec.name, replica)}
     last_used = _newest(cluster.homes.last_used(*owner) for owner in owned_by)
     if record is not None and _had_volumes(cluster, record):
         loss = loss_on(cluster, workload, replica, record.node_uid)
@@ -67,9 +69,9 @@ def stays(workload: WorkloadRecord) -> bool:
 
 
 def _is_tied(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> bool:
-    """Return whether a replica has volumes on one node, of its own or of its image."""
+    """Return whether a replica has volumes on one node, also of its image or in a host folder."""
     spec = workload.spec
-    if spec.volumes or not spec.together or spec.mode is Mode.DAEMON:
+    if spec.volumes or not spec.may_have_unlisted_volumes or spec.mode is Mode.DAEMON:
         return stays(workload)
     return bool(cluster.homes.last_used(spec.name, replica))
 

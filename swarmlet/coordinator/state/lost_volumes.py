@@ -13,6 +13,7 @@ from typing import NamedTuple
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_users
 from swarmlet.coordinator.state.replicas import lacks_volume
+from swarmlet.coordinator.state.volume_owners import name_volume
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
@@ -106,7 +107,7 @@ def error_of(cluster: ClusterState, loss: Loss) -> SwarmletError:
     facts.append(f"last backup {instant(backup_s)}" if backup_s else "no backup known")
     if loss.older_uid:
         facts.append(f"{older} has an older copy")
-    name = f"{volume.workload}/{volume.name}"
+    name = name_volume(cluster, volume.key)
     fields = {"volume": name, "node": node, "last": ", ".join(facts)}
     if is_of_daemon(cluster, volume.key) and (owner := cluster.nodes.get(loss.node_uid)):
         heir = next(_heirs(cluster, owner), owner)
@@ -123,7 +124,7 @@ def _lost_keys(cluster: ClusterState, workload: WorkloadRecord, replica: int) ->
     if not lost or not spec.keeps_volumes:
         return []
     keys = {key_of(spec, replica, volume) for volume in spec.volumes}
-    if spec.together:
+    if spec.may_have_unlisted_volumes:
         number = 0 if spec.mode is Mode.DAEMON else replica
         keys.update(key for key in lost.get(spec.name, ()) if key[1] == number)
     return sorted(key for key in keys if key in lost.get(key[0], ()))
@@ -153,7 +154,7 @@ def _has_left(cluster: ClusterState, record: AssignmentRecord, volume: Kept) -> 
     is_elsewhere = (
         record.node_uid not in cluster.homes.copies(volume.key) and record.created_ms > volume.used_ms
     )
-    return is_elsewhere and bool(cluster.version(record.workload_id, record.version).spec.together)
+    return is_elsewhere and cluster.version(record.workload_id, record.version).spec.may_have_unlisted_volumes
 
 
 def _loss_on_node(cluster: ClusterState, key: Key, node_uid: str) -> Loss | None:

@@ -6,10 +6,12 @@ Nodes find volumes by the name of their workload, so a name belongs to its app f
 from __future__ import annotations
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.instances import list_users
+from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.errors import Code, error
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.volumes import Key
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -17,8 +19,25 @@ def find_owner(cluster: ClusterState, name: str, volume: str) -> WorkloadSpec | 
     """Return the last workload with a name that mounted a volume; else the last that may have declared it."""
     specs = [row.spec for row in _list_newest_first(cluster, name) if row.spec.keeps_volumes]
     mounting = (spec for spec in specs if any(one.name == volume for one in spec.volumes))
-    declaring = (spec for spec in specs if spec.together)  # only its node knows the volumes of its image
+    declaring = (spec for spec in specs if spec.may_have_unlisted_volumes)
     return next(mounting, None) or next(declaring, None) or next(iter(specs), None)
+
+
+def find_user(cluster: ClusterState, key: Key) -> WorkloadSpec | None:
+    """Return the workload that users know a volume by: one that mounts it now, or else its last owner."""
+    users = (row.spec for row in list_users(cluster.whole, key) if not row.rollout.dropped)
+    return next(users, None) or find_owner(cluster, key[0], key[2])
+
+
+def name_user(cluster: ClusterState, key: Key) -> str:
+    """Return the name by which commands find the workload of a volume."""
+    spec = find_user(cluster, key)
+    return shown_name(cluster, spec) if spec else key[0]
+
+
+def name_volume(cluster: ClusterState, key: Key) -> str:
+    """Return the name by which commands find a volume, such as ``db/data`` or ``shop/db/data``."""
+    return f"{name_user(cluster, key)}/{key[2]}"
 
 
 def refuse_name_of_app(cluster: ClusterState, spec: WorkloadSpec) -> None:

@@ -568,4 +568,6 @@ def is_urgent(command: AnyCommand) -> bool:
     """Return whether a command is recorded on a full disk; the record that a backup needs is, too."""
     if isinstance(command, EnterReplica):
         return not command.workload_id and command.program.startswith(BACKUP)
+    if isinstance(command, Deploy):  # one that only stops an app
+        return not any((command.submit, command.update, command.steer, command.adjust, command.aim))
     return isinstance(command, URGENT)

@@ -12,15 +12,17 @@ from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_latest
 from swarmlet.coordinator.state.names import is_earlier_run, is_over
+from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.volume_locations import volumes_of
-from swarmlet.link.stream_targets import Owner
-from swarmlet.model.backup_layout import ON_NODE
+from swarmlet.coordinator.transfers.host_folders import MOST_UNNAMED, is_common, is_included
+from swarmlet.link.stream_targets import CopiedFolder, Owner
+from swarmlet.model.backup_layout import ON_NODE, Origin
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import to_node_name
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
-from swarmlet.model.volumes import Kept, Key, key_of, owners
-from swarmlet.model.workload import WorkloadSpec, ends_by_itself
+from swarmlet.model.volumes import Kept, Key, key_of, name_folder_volume, owners
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself, for_node
 
 
 class Application(NamedTuple):
@@ -28,6 +30,16 @@ class Application(NamedTuple):
 
     name: str
     workloads: tuple[WorkloadRecord, ...]
+
+    @property
+    def title(self) -> str:
+        """The name that users have given it; ``my_app`` and ``my-app`` have the same ``name``."""
+        return self.workloads[0].spec.app or self.name
+
+
+def make_origin(cluster: ClusterState, app: str) -> Origin:
+    """Return the origin of an application's backups."""
+    return Origin(app, cluster.cluster.cluster_id if cluster.cluster else "")
 
 
 def backup_name_of(app: str) -> str:
@@ -57,7 +69,11 @@ def node_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> No
     if is_earlier_run(cluster, workload):  # its volumes may have moved since
         return home_for(cluster, [(workload.spec.name, replica), *owners(workload.spec, replica)])
     record = cluster.latest(workload.workload_id).get(replica)
-    node = None if record is None or not workload.spec.together else cluster.nodes.get(record.node_uid)
+    node = (
+        None
+        if record is None or not workload.spec.may_have_unlisted_volumes
+        else cluster.nodes.get(record.node_uid)
+    )
     return None if node is None or node.state in PAST else node
 
 
@@ -91,19 +107,43 @@ def list_owners(application: Application) -> Iterator[tuple[WorkloadRecord, int,
             if copied.isdisjoint((key[:2], key)):
                 copied.add(key)
                 yield row, number, Owner(key[0], key[1], owner.tree, only=key[2])
+        for folder in row.spec.data_folders:
+            yield row, number, replace(owner, only=name_folder_volume(folder), folder=CopiedFolder(folder))
 
 
 def owners_by_node(cluster: ClusterState, application: Application) -> dict[str, tuple[Owner, ...]]:
-    """Return the replicas of an application that may have volumes, by the uids of their nodes."""
+    """Return what a backup of an application copies, by the uids of the nodes."""
     by_node: defaultdict[str, list[Owner]] = defaultdict(list)
+    specs, copied = [row.spec for row in application.workloads], set[tuple[str, str]]()
+    for node_uid, owner in _place_owners(cluster, application):
+        if owner.folder is None:
+            by_node[node_uid].append(owner)
+        elif (is_named := is_included(folder := owner.folder.folder, specs)) is not False:
+            # Of all replicas that use one folder, the first one brings its files.
+            place = "" if is_common(cluster, node_uid, folder) else node_uid, folder.name
+            files = None if place in copied else CopiedFolder(folder, 0 if is_named else MOST_UNNAMED)
+            by_node[node_uid].append(replace(owner, folder=files))
+            copied.add(place)
+    return {node_uid: tuple(found) for node_uid, found in by_node.items()}
+
+
+def _place_owners(cluster: ClusterState, application: Application) -> Iterator[tuple[str, Owner]]:
     for row, number, owner in list_owners(application):
         if row.spec.mode is Mode.DAEMON:
-            for node_uid in cluster.homes.last_used(owner.workload, 0):
+            numbers = dict.fromkeys(cluster.homes.last_used(owner.workload, 0), 0)
+            if (
+                owner.folder and for_node(row.spec).mode is None
+            ):  # its nodes go by the numbers of its replicas
+                numbers = {
+                    one.node_uid: one.replica
+                    for one in cluster.latest(row.workload_id).values()
+                    if is_live(one)
+                }
+            for node_uid, replica in numbers.items():
                 tree = owner_of(row.spec, 0, ON_NODE + cluster.nodes[node_uid].name).tree
-                by_node[node_uid].append(replace(owner, tree=tree))
+                yield node_uid, replace(owner, replica=replica, tree=tree)
         elif node := node_of(cluster, row, number):
-            by_node[node.node_uid].append(owner)
-    return {node_uid: tuple(found) for node_uid, found in by_node.items()}
+            yield node.node_uid, owner
 
 
 def volumes_on(node: NodeRecord, replicas: Iterable[Owner]) -> list[Kept]:
@@ -112,4 +152,4 @@ def volumes_on(node: NodeRecord, replicas: Iterable[Owner]) -> list[Kept]:
     for owner in replicas:
         by_replica[owner.workload, owner.replica].append(owner)
     volumes = volumes_of(node)
-    return [one for one in volumes if any(owner.has(one.key) for owner in by_replica.get(one.key[:2], ()))]
+    return [one for one in volumes if any(owner.has(one) for owner in by_replica.get(one.key[:2], ()))]

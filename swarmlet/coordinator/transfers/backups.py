@@ -14,13 +14,16 @@ from swarmlet.coordinator.state.lost_volumes import loss_of
 from swarmlet.coordinator.state.offsite_copier import misses_folder
 from swarmlet.coordinator.state.targets import serves
 from swarmlet.coordinator.state.volume_locations import volumes_of
+from swarmlet.coordinator.state.volume_owners import name_volume
 from swarmlet.coordinator.transfers.application_lookup import (
     Application,
+    make_origin,
     owners_by_node,
     volumes_on,
 )
 from swarmlet.coordinator.transfers.destinations import candidates, not_lent
 from swarmlet.coordinator.transfers.folder_guard import commands_sealed, reserve_folder
+from swarmlet.coordinator.transfers.host_folders import refuse_shared
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.coordinator.transfers.steps import Steps
@@ -28,6 +31,7 @@ from swarmlet.coordinator.transfers.working_versions import data_images, for_bac
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import (
     ArchiveTarget,
+    BackupFile,
     BackupsTarget,
     ExportTarget,
     MarkTarget,
@@ -82,7 +86,7 @@ def backup_warnings(cluster: ClusterState, application: Application) -> tuple[Wa
         f"{own_names[volume.workload]}/{volume.name}{f' of replica {volume.replica}' * bool(volume.replica)}"
         for node in cluster.nodes.values()
         for volume in volumes_of(node)
-        if volume.workload in own_names and volume.key not in copied
+        if volume.workload in own_names and volume.key not in copied and not volume.folder
     }
     if left_out:
         warnings.append(
@@ -95,7 +99,8 @@ def backup_warnings(cluster: ClusterState, application: Application) -> tuple[Wa
     if idle := without_command(cluster, application):
         warnings.append(
             Tolerated.PARTIAL_BACKUP.note(
-                f"the backup command of {few(idle, 5)} is skipped: it needs a running replica"
+                f"the backup command of {few(idle, 5)} is skipped: it needs a running replica. No earlier"
+                " backup is deleted"
             )
         )
     warnings += version_warnings(cluster, application)
@@ -137,8 +142,7 @@ def why_incomplete(cluster: ClusterState, replicas: Iterable[tuple[WorkloadRecor
     if loss is None:
         return ""
     return (
-        f"the volume {loss.volume.workload}/{loss.volume.name} is no longer on"
-        f" {cluster.called(loss.node_uid)}"
+        f"the volume {name_volume(cluster, loss.volume.key)} is no longer on {cluster.called(loss.node_uid)}"
     )
 
 
@@ -173,6 +177,8 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
                 detail="the node is offline, so its volumes cannot be backed up",
             )
         _refuse_namesakes(node, on_node)
+        for copied in (owner.folder for owner in on_node if owner.folder and owner.folder.most_bytes):
+            refuse_shared(cluster, application.workloads, node, copied.folder)
         target = ExportTarget(on_node, node.name, commands=_commands(cluster, application, node_uid))
         found[node.name] = steps.opener(node_uid, target)
     return found
@@ -211,29 +217,36 @@ async def mark_backed_up(
 
 def backed_up_trees(cluster: ClusterState, application: Application) -> tuple[str, ...]:
     """Return the volumes of an application that have had a backup, as a backup names them."""
-    return tuple(
-        f"{owner.tree}/{volume.name}"
-        for node_uid, owners in owners_by_node(cluster, application).items()
-        for owner in owners
-        for volume in volumes_on(cluster.nodes[node_uid], [owner])
-        if volume.backed_up_ms
-    )
+    trees: list[str] = []
+    for node_uid, owners in owners_by_node(cluster, application).items():
+        for owner in owners:
+            volumes = volumes_on(cluster.nodes[node_uid], [owner])
+            trees += (f"{owner.tree}/{volume.name}" for volume in volumes if volume.backed_up_ms)
+            if owner.folder and not volumes:  # common storage
+                trees.append(f"{owner.tree}/{owner.only}")
+    return tuple(trees)
 
 
 async def list_backups(steps: Steps, lender: NodeRecord, folder: str) -> list[BackupView]:
     """Return the newest backups in a host folder, of all applications; raises as :meth:`Steps.ask`."""
     target = BackupsTarget(folder, verified=True)
-    files = await steps.ask(lender.node_uid, target, dict[str, tuple[int, bool]])
-    views = (describe_backup(name, size, verified=verified) for name, (size, verified) in files.items())
-    return [view for view in views if view is not None]
+    files = await steps.ask(lender.node_uid, target, dict[str, BackupFile])
+    return [*filter(None, (describe_backup(name, file) for name, file in files.items()))]
 
 
-def describe_backup(name: str, size: int, *, verified: bool) -> BackupView | None:
+def describe_backup(name: str, file: BackupFile) -> BackupView | None:
     """Return the view of a file, if it has the name of a backup."""
     if found := BACKUP_NAME.fullmatch(name):
         with contextlib.suppress(ValueError):  # its digits are no time
             made_s = int(datetime.fromisoformat(found[2]).timestamp())
-            return BackupView(name=name, app=found[1], made_ms=made_s * 1000, size=size, verified=verified)
+            return BackupView(
+                name=name,
+                app=found[1],
+                made_ms=made_s * 1000,
+                size=file.size,
+                verified=file.verified,
+                origin=file.origin,
+            )
     return None
 
 
@@ -269,8 +282,12 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
     cluster, made_ms = steps.cluster, steps.clock.wall_ms()
     job.warn(*backup_warnings(cluster, application))
     backed_up = backed_up_trees(cluster, application)
+    keep, origin = (
+        0 if without_command(cluster, application) else request.keep,
+        make_origin(cluster, application.title),
+    )
     archive = ArchiveTarget(
-        application.name, request.folder, tuple(sources), made_ms, request.keep, backed_up
+        application.name, request.folder, tuple(sources), made_ms, keep, backed_up, origin
     )
     images = data_images(cluster, application)
     with commands_sealed(cluster, application):
@@ -298,7 +315,7 @@ async def copy_to_lender(
 ) -> None:
     """Copy the parts of a backup from their senders to the node that lends a folder."""
     await reserve_folder(steps, archive.name, archive.folder)
-    receiver = ReceiveTarget(archive.name, archive.folder)
+    receiver = ReceiveTarget(archive.name, archive.folder, origin=archive.origin)
     for index, (source, sender) in enumerate(sources.items()):
         what = "the configuration" if source == COORDINATOR else f"the data on {source}"
         job.report(f"copying {what}" + ("" if source == lender.name else f" to {lender.name}"))

@@ -48,9 +48,9 @@ def candidates(cluster: ClusterState, folder: str, name: str) -> list[NodeRecord
 
 
 def schedules(cluster: ClusterState) -> dict[str, tuple[Application, BackupPolicy]]:
-    """Return the running apps that have scheduled backups, by the names of their backups."""
+    """Return the running apps that have scheduled backups, by their names."""
     return {
-        (application := application_of(cluster, row)).name: (application, row.spec.backup)
+        (application := application_of(cluster, row)).title: (application, row.spec.backup)
         for row in cluster.workloads.values()
         if row.spec.backup and row.spec.backup.schedule and not row.stopping
     }
@@ -135,7 +135,7 @@ def refuse_missed_schedules(cluster: ClusterState, request: OffsiteRequest, node
     missed = {
         name: (policy.folder, lender)
         for name, (_, policy) in sorted(schedules(cluster).items())
-        if name not in allowed and (lender := _find_ready_lender(cluster, policy))
+        if backup_name_of(name) not in allowed and (lender := _find_ready_lender(cluster, policy))
         if lender.node_uid != node.node_uid or policy.folder not in {request.folder, *request.also}
     }
     if not missed:
@@ -190,7 +190,7 @@ def offsite_warnings(cluster: ClusterState) -> tuple[WarningText, ...]:
 def _apps_with_volumes(cluster: ClusterState) -> set[str]:
     names = cluster.homes.workloads()
     rows = (row for row in cluster.workloads.values() if row.spec.name in names and not row.stopping)
-    return {application_of(cluster, row).name for row in rows if not is_over(cluster, row)}
+    return {application_of(cluster, row).title for row in rows if not is_over(cluster, row)}
 
 
 def _missed_folders(cluster: ClusterState) -> Iterator[str]:

@@ -17,18 +17,20 @@ from swarmlet.coordinator.state.instances import list_latest
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.outdated_agents import why_outdated
 from swarmlet.coordinator.state.volume_locations import volumes_of
+from swarmlet.coordinator.state.volume_owners import name_user, name_volume
 from swarmlet.coordinator.transfers.application_lookup import home_for, node_of, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_incomplete, why_unreachable
 from swarmlet.coordinator.transfers.steps import Replica
 from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import Owner
 from swarmlet.model.backup_layout import VOLUMES
+from swarmlet.model.folders import share_command
 from swarmlet.model.in_place import why_not_copied
 from swarmlet.model.membership import Availability, NodeState, start_or_recover
 from swarmlet.model.names import few
 from swarmlet.model.records import InstanceId, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
-from swarmlet.model.volumes import owners
+from swarmlet.model.volumes import name_folder_volume, owners
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -98,7 +100,7 @@ def _members(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> l
     groups = groups_of(rows_of(cluster, instance) if instance else [workload])
     sharing = next((group for group in groups if any((row.workload_id, at) == own for row, at in group)), [])
     if not (workload.spec.together or any(row.spec.together for row, _ in sharing)):
-        return sharing
+        return sharing or [(workload, replica)]
     beside = (member for group in groups if any(row.spec.together for row, _ in group) for member in group)
     return [*_together(cluster, instance), *(member for member in beside if not member[0].spec.together)]
 
@@ -112,7 +114,7 @@ def units_on(cluster: ClusterState, node: NodeRecord) -> list[Unit]:
             if is_new and (unit := unit_of(cluster, row, number)):
                 found |= dict.fromkeys(unit.replicas, unit)
     units = {unit.replicas: unit for unit in found.values()}.values()
-    return [unit for unit in units if _volume_names(unit)]
+    return [unit for unit in units if _volume_names(cluster, unit)]
 
 
 def choose_node(
@@ -150,13 +152,37 @@ def target_for(cluster: ClusterState, pool: NodePool, unit: Unit, wanted: NodeRe
             "",
             f"{fixed}; run  stratoswarm stop --app {specs[0].app}  and deploy the app without --in-place",
         )
+    if folders := _list_folders(unit):
+        to = target.name if isinstance(target, NodeRecord) else "NODE"
+        target, reason = "", _describe_folder_move(specs[0].app or unit.name, to, folders[0])
     if isinstance(target, NodeRecord) and not (reason := _obstacle(cluster, unit, target)):
         return target
-    volumes = few(_volume_names(unit), 5) or f"the data of {unit.name}"
+    volumes = few(_volume_names(cluster, unit), 5) or f"the data of {unit.name}"
     hint = f"to move the workload with its data, first fix this: {reason}"
     if unit.source.state is NodeState.DOWN:
         hint = f"{unit.source.name} is down: {start_or_recover(unit.source.name)}"
     raise error(Code.VOLUME_LEFT_BEHIND, node=unit.source.name, volumes=volumes, hint=hint)
+
+
+def _describe_folder_move(app: str, node: str, path: str) -> str:
+    """Return the ways to another node for an app that keeps data in a host folder."""
+    return (
+        f"host folders do not move. Run  stratoswarm stop --app {app},  stratoswarm backup {app} {app}.tar"
+        f"  and  stratoswarm restore {app}.tar --to {node} --replace;  if both nodes mount the same storage,"
+        f" run  {share_command(f'{path}:common')}  on each, and restart the app"
+    )
+
+
+def _list_folders(unit: Unit) -> list[str]:
+    """Return the paths of the host folders in which the replicas of a unit keep data."""
+    keys = {
+        (row.spec.name, number, name_folder_volume(folder))
+        for row, number in unit.members
+        for folder in row.spec.data_folders
+    }
+    return sorted(
+        {volume.folder for volume in volumes_of(unit.source) if volume.folder and volume.key in keys}
+    )
 
 
 def _obstacle(cluster: ClusterState, unit: Unit, target: NodeRecord) -> str:
@@ -184,18 +210,18 @@ def _obstacle(cluster: ClusterState, unit: Unit, target: NodeRecord) -> str:
     if any(volume.used_ms for volume in volumes_on(target, unit.owners)):
         return (
             f"{target.name} has an older copy of the data, which the move would overwrite; to delete that"
-            f" copy, run  {removal(unit, target)}"
+            f" copy, run  {removal(cluster, unit, target)}"
         )
     return why_unreachable(cluster, target)
 
 
-def removal(unit: Unit, node: NodeRecord) -> str:
+def removal(cluster: ClusterState, unit: Unit, node: NodeRecord) -> str:
     """Return the commands that remove the volumes of a unit from a node."""
-    names = dict.fromkeys(f"{volume.workload}/{volume.name}" for volume in volumes_on(node, unit.owners))
+    names = dict.fromkeys(name_volume(cluster, volume.key) for volume in volumes_on(node, unit.owners))
     return " && ".join(f"stratoswarm volume rm {name} --node {node.name}" for name in names)
 
 
-def _volume_names(unit: Unit) -> list[str]:
+def _volume_names(cluster: ClusterState, unit: Unit) -> list[str]:
     named = [
         (row.spec.name, number, volume.name)
         for row, number in unit.members
@@ -203,4 +229,4 @@ def _volume_names(unit: Unit) -> list[str]:
         if not volume.of
     ]
     keys = dict.fromkeys((*named, *(volume.key for volume in volumes_on(unit.source, unit.owners))))
-    return [f"{name} of {workload}, replica {number}" for workload, number, name in keys]
+    return [f"{key[2]} of {name_user(cluster, key)}, replica {key[1]}" for key in keys] + _list_folders(unit)

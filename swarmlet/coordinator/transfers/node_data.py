@@ -66,13 +66,13 @@ def lost_on(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:
     for holder in (*predecessors(cluster, node), node):
         for application, volumes in with_data_on(cluster, holder):
             if lost := {tree: volume for tree, volume in volumes.items() if volume.lost}:
-                found.setdefault(application.name, AppOnNode(application, {})).volumes.update(lost)
+                found.setdefault(application.title, AppOnNode(application, {})).volumes.update(lost)
     return [found[name] for name in sorted(found)]
 
 
 def needing(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:
     """Return the applications that have their data on a node, are pinned to it, or fit no other."""
-    found = {one.application.name: one for one in with_data_on(cluster, node)}
+    found = {one.application.title: one for one in with_data_on(cluster, node)}
     pinned = (
         row
         for row in cluster.workloads.values()
@@ -80,7 +80,7 @@ def needing(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:
         if is_pinned_to(row.spec, node) or _is_stranded(cluster, row, node)
         if row.spec.app or not is_offsite(row.spec)
     )
-    without_data = {app.name: AppOnNode(app, {}) for app in _applications(cluster, pinned)}
+    without_data = {app.title: AppOnNode(app, {}) for app in _applications(cluster, pinned)}
     return [one for _, one in sorted((without_data | found).items())]
 
 
@@ -109,12 +109,14 @@ def _volumes(cluster: ClusterState, application: Application, node: NodeRecord) 
     ):
         home, loss = node_of(cluster, row, number), loss_of(cluster, row, number)
         if node.node_uid in {home and home.node_uid, loss and loss.node_uid}:
-            yield from ((f"{owner.tree}/{one.name}", one) for one in known_on(node) if owner.has(one.key))
+            yield from ((f"{owner.tree}/{one.name}", one) for one in known_on(node) if owner.has(one))
 
 
 def backup_state(cluster: ClusterState, node: NodeRecord, app: AppOnNode, now_ms: int) -> str:
     """Return the age of the last backup that has all volumes of an application on a node."""
-    oldest = min(app.volumes.values(), key=lambda volume: volume.backed_up_ms)
+    # The backups of an app may leave out its host folders.
+    counted = [one for one in app.volumes.values() if one.backed_up_ms or not one.folder]
+    oldest = min(counted or app.volumes.values(), key=lambda volume: volume.backed_up_ms)
     if not oldest.backed_up_ms:
         return "no backup"
     age = f"backup {spoken((now_ms - oldest.backed_up_ms) / 1000)} old"

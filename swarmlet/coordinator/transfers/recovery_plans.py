@@ -50,7 +50,7 @@ def why_unusable(cluster: ClusterState, app: AppOnNode, backup: Contents) -> str
 
     It may lack the volumes that were added later, because its revision runs without them.
     """
-    lacking = _list_lacking(app, backup)
+    lacking = {tree: key for tree, key in _list_lacking(app, backup).items() if not app.volumes[tree].folder}
     if not _list_staying(cluster, app):
         then, now = (
             {key_of(spec, 0, one)[::2] for spec in specs for one in spec.volumes}
@@ -69,7 +69,12 @@ def why_unusable(cluster: ClusterState, app: AppOnNode, backup: Contents) -> str
 def _list_lacking(app: AppOnNode, backup: Contents) -> dict[str, Key]:
     """Return the lost volumes that a backup does not have, by their trees."""
     keys = {*backup.keys.values()}
-    return {tree: volume.key for tree, volume in app.volumes.items() if volume.key not in keys}
+    names = {key[2] for key in keys}
+    return {
+        tree: volume.key
+        for tree, volume in app.volumes.items()
+        if volume.key not in keys and not (volume.folder and volume.name in names)
+    }
 
 
 def _list_staying(cluster: ClusterState, app: AppOnNode) -> list[str]:
@@ -156,7 +161,7 @@ def extent(
     earlier = (spec for spec in backup.specs if images.get(spec.name, spec.image) != spec.image)
     notes = [f"{spec.own_name} rolls back to the image {spec.image}" for spec in earlier]
     if lacking := sorted(map(short_name, _list_lacking(app, backup))):
-        notes.append(f"{few(lacking, 3)} was added after this backup, and is not recovered")
+        notes.append(f"{few(lacking, 3)} is not in this backup, and is not recovered")
     return (), tuple(notes)
 
 

@@ -6,6 +6,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.feasibility.filters import unmet
@@ -14,22 +15,24 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import awaited_among
-from swarmlet.coordinator.state.instances import list_users
+from swarmlet.coordinator.state.instances import list_members, list_users
 from swarmlet.coordinator.state.outdated_agents import why_outdated
 from swarmlet.coordinator.state.volume_locations import volumes_of
+from swarmlet.coordinator.state.volume_owners import name_volume
 from swarmlet.coordinator.transfers.application_lookup import home_for, owner_of, volumes_on
 from swarmlet.coordinator.transfers.backups import why_unreachable
 from swarmlet.coordinator.transfers.move_plans import choose_node
 from swarmlet.coordinator.transfers.steps import Replica
 from swarmlet.errors import Code, error, invalid_request
-from swarmlet.link.stream_targets import Owner
+from swarmlet.link.stream_targets import CopiedFolder, Owner
 from swarmlet.model.backup_layout import ON_NODE
+from swarmlet.model.backups import RestoreRequest
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.names import few
 from swarmlet.model.pins import pin_of, without_pins
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
-from swarmlet.model.volumes import Key, key_of, owners
+from swarmlet.model.volumes import Key, key_of, name_folder_volume, owners
 from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec
 
@@ -57,10 +60,48 @@ def owners_of(cluster: ClusterState, specs: Sequence[WorkloadSpec], trees: Itera
         rank, row = int(place[:6]) if place.isdecimal() else 0, current_workload(cluster, by_name[name])
         is_numbered = row is not None and place.isdecimal() and rank < len(row.numbers)
         owner = owner_of(by_name[name], row.numbers[rank] if row and is_numbered else rank, place)
-        mount = next((one for one in by_name[name].volumes if one.name == tree.rpartition("/")[2]), None)
-        key = key_of(by_name[name], owner.replica, mount) if mount and mount.of else None
-        found[tree] = owner if key is None or owner.has(key) else Owner(key[0], key[1], owner.tree, key[2])
+        found[tree] = _narrow(owner, by_name[name], tree.rpartition("/")[2])
     return found
+
+
+def _narrow(owner: Owner, spec: WorkloadSpec, volume: str) -> Owner:
+    """Return the owner of one volume of a replica: another workload may have it, or it is a host folder."""
+    for folder in spec.data_folders:
+        if name_folder_volume(folder) == volume:
+            return replace(owner, only=volume, folder=CopiedFolder(folder))
+    for mount in (one for one in spec.volumes if one.name == volume and one.of not in {UNSET, spec.name}):
+        return Owner(*key_of(spec, owner.replica, mount)[:2], owner.tree, only=volume)
+    return owner
+
+
+def with_consent(restored: Mapping[str, Owner], request: RestoreRequest) -> dict[str, Owner]:
+    """Return the owners of a restore with what it may do to the files in their host folders.
+
+    Raises:
+        SwarmletError: ``SWL-608``: it is to clean a folder that it does not restore.
+    """
+    folders = {tree: owner.folder.folder for tree, owner in restored.items() if owner.folder}
+    named = {name.rstrip("/") for name in request.clean or ()}
+    if unknown := sorted(named.difference(*({one.name, one.host_path} for one in folders.values()))):
+        names = few(sorted({one.host_path or one.name for one in folders.values()}), 5)
+        hint = f"specify one of {names}" if names else "omit  --clean"
+        raise invalid_request(f"this restore has no host folder {unknown[0][:200]}", hint)
+    result = {**restored}
+    for tree, folder in folders.items():
+        deletes = not named.isdisjoint({folder.name, folder.host_path})
+        copied = CopiedFolder(folder, replaces=request.replace or deletes, deletes=deletes)
+        result[tree] = replace(restored[tree], folder=copied)
+    return result
+
+
+def list_other_users(specs: Sequence[WorkloadSpec], owner: Owner) -> list[Owner]:
+    """Return the further replicas that keep their data in the host folder of a restored one."""
+    if owner.folder is None or not any(spec.name == owner.workload and spec.together for spec in specs):
+        return []
+    users = (spec for spec in specs if owner.only in map(name_folder_volume, spec.data_folders))
+    replicas = ((spec, number) for spec in users if spec.together for number in range(spec.replicas))
+    others = (one for one in replicas if (one[0].name, one[1]) != (owner.workload, owner.replica))
+    return [replace(owner_of(spec, number, number), only=owner.only) for spec, number in others]
 
 
 def list_keys(restored: Mapping[str, Owner]) -> dict[str, Key]:
@@ -73,7 +114,10 @@ def list_affected(
 ) -> list[WorkloadRecord]:
     """Return the unstopped workloads in the place of those of a backup, and other users of its volumes."""
     users = (row for key in list_keys(restored).values() for row in list_users(cluster, key))
-    rows = (*filter(None, (current_workload(cluster, spec) for spec in specs)), *users)
+    folders = {owner.only for owner in restored.values() if owner.folder}
+    members = list_members(cluster, cluster.apps.find_instance(specs[0].app)) if folders else ()
+    writers = (row for row in members if folders.intersection(map(name_folder_volume, row.spec.data_folders)))
+    rows = (*filter(None, (current_workload(cluster, spec) for spec in specs)), *users, *writers)
     return [*{row.workload_id: row for row in rows if not row.stopping}.values()]
 
 
@@ -101,7 +145,9 @@ def refuse_present(
     ]
     if not present:
         return
-    names = {f"{volume.workload}/{volume.name} on {node.name}" for _, volume, node in present}
+    names = {
+        f"{volume.folder or name_volume(cluster, volume.key)} on {node.name}" for _, volume, node in present
+    }
     fields = {"missing": " ".join(sorted(restored.keys() - {tree for tree, _, _ in present}))}
     if all(node.state is not NodeState.READY for _, _, node in present):
         _, volume, node = present[0]
@@ -181,6 +227,7 @@ def refuse_parting(
         SwarmletError: ``SWL-608``.
     """
     keys = {*list_keys(restored).values()}
+    names = {key[2] for key in keys}
     for tree, node in nodes.items():
         owner = restored[tree]
         if owner.tree.rpartition("/")[2].startswith(ON_NODE):
@@ -190,11 +237,14 @@ def refuse_parting(
             volume.key: other.name
             for other in sorted(cluster.nodes.values(), key=lambda other: other.node_uid == node.node_uid)
             for volume in volumes_of(other)
-            if volume.key[:2] in group and volume.key not in keys
+            if volume.key[:2] in group
+            and volume.key not in keys
+            and not (volume.folder and volume.name in names)
         }
         for key, name in staying.items():
             if name != node.name:
-                detail = f"{key[0]}/{key[2]} would stay on {name}, while its workload would go to {node.name}"
+                volume_name = name_volume(cluster, key)
+                detail = f"{volume_name} would stay on {name}, while its workload would go to {node.name}"
                 raise invalid_request(detail, "omit  --to,  or omit  --only  to restore all volumes")
 
 

@@ -18,6 +18,7 @@ from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.transfers.application_lookup import (
     Application,
+    make_origin,
     owners_by_node,
     volumes_on,
 )
@@ -85,9 +86,9 @@ def is_due(
     times = [
         volume.backed_up_ms for uid, on_node in owners for volume in volumes_on(cluster.nodes[uid], on_node)
     ]
-    if not times:
+    if not times and not any(owner.folder for _, on_node in owners for owner in on_node):
         return False
-    last_ms = max(times) or min(row.created_ms for row in application.workloads)
+    last_ms = max(times, default=0) or min(row.created_ms for row in application.workloads)
     schedule = Schedule(policy.schedule, policy.timezone, shifts=shifts_of(policy.timezone, now_ms))
     due = next_run(schedule, max(last_ms, newest_ms) // 1000)
     return due is not None and due <= now_ms // 1000
@@ -152,7 +153,7 @@ class Transfers:
                 return
 
     def _may_try(self, application: Application, now_ms: int) -> bool:
-        name = application.name
+        name = application.title
         last, waited_s = self._tries.get(name), now_ms // 1000 - self._due[name]
         if self._awaited[name] or (is_updating(application) and waited_s < _UPDATE_WAIT_S):
             return False
@@ -162,7 +163,7 @@ class Transfers:
 
     def _begin(self, application: Application, policy: BackupPolicy, now_ms: int) -> bool:
         """Begin a backup; return false while another job copies its volumes."""
-        name, work = application.name, partial(self._back_up_once, application, policy)
+        name, work = application.title, partial(self._back_up_once, application, policy)
         workloads = (row.spec.name for row in application.workloads)
         try:
             job = self.jobs.start(
@@ -172,21 +173,21 @@ class Transfers:
             return False
         last = self._tries.get(name)
         failure = last.failure if last and last.job.view.code else ""
-        app, node = application.workloads[0].spec.app or name, policy.node and f" --node {policy.node}"
-        command = f"stratoswarm backup {app} --folder {policy.folder}{node}"
+        node = policy.node and f" --node {policy.node}"
+        command = f"stratoswarm backup {name} --folder {policy.folder}{node}"
         self._tries[name] = _Try(job, now_ms, last.failures + 1 if last and failure else 0, failure, command)
         return True
 
     async def _back_up_once(self, application: Application, policy: BackupPolicy, job: Job) -> None:
         """Back up an application, unless its folder has a backup since the last time of the schedule."""
-        steps, name = self.steps, application.name
+        steps, name = self.steps, application.title
         request = BackupRequest(folder=policy.folder, node=policy.node, keep=policy.keep)
         listed = await list_backups(steps, lender_of(steps.cluster, request), policy.folder)
         now_ms = steps.clock.wall_ms()
         # One from the future was made by a wrong clock, and would put off all others until then.
-        newest_ms = max(
-            (one.made_ms for one in listed if one.app == name and one.made_ms <= now_ms), default=0
-        )
+        origin = make_origin(steps.cluster, name)
+        own = (one for one in listed if one.app == application.name and one.origin.may_be(origin))
+        newest_ms = max((one.made_ms for one in own if one.made_ms <= now_ms), default=0)
         if is_due(steps.cluster, application, policy, now_ms, newest_ms):
             await back_up(steps, for_backup(steps.cluster, application), request, job)
             newest_ms = now_ms

@@ -92,12 +92,8 @@ class Steps:
                 Code.NODE_UNREACHABLE, node=name, detail="the node sent an invalid response"
             ) from None
 
-    async def change_volumes(self, node_uid: str, target: AnyTarget) -> tuple[str, ...]:
-        """Let a node change its volumes, and record those that it has then: its own report comes later.
-
-        Returns:
-            What the node did not keep of volumes that it installed.
-        """
+    async def change_volumes(self, node_uid: str, target: AnyTarget) -> Installed:
+        """Let a node change its volumes, and record those that it has then: its own report comes later."""
         answer = await self.ask(node_uid, target, Installed)
         owners = target.owners if isinstance(target, InstallTarget | MarkTarget) else ()
         items = without_late_uses(
@@ -106,7 +102,7 @@ class Steps:
         await self.state_writer.apply(
             volumes_command(self.cluster.nodes[node_uid], items, self.clock.wall_ms())
         )
-        return answer.losses
+        return answer
 
     @contextlib.asynccontextmanager
     async def watching(

@@ -29,6 +29,7 @@ class About(msgspec.Struct, frozen=True, omit_defaults=True):
     While it is ``empty``, no replica could write to it, and its first content may be there in part; once that
     is whole, replicas can ``read`` it. A ``marked`` directory has an attribute that one made anew lacks.
     An ``expected`` volume is known only from a backup of the cluster, and has not been found here yet.
+    One with a ``folder`` only says that its replica keeps data in the host folder with that path.
     """
 
     used_ms: int = 0
@@ -40,11 +41,12 @@ class About(msgspec.Struct, frozen=True, omit_defaults=True):
     marked: bool = False
     verified: Verified | None = None
     expected: bool = False
+    folder: str = ""
 
     @property
     def has_data(self) -> bool:
-        """Whether a replica may have written to the volume."""
-        return bool(self.used_ms) and not self.empty
+        """Whether a replica may have written to a volume that this node stores."""
+        return bool(self.used_ms) and not (self.empty or self.folder)
 
 
 class Notes:
@@ -81,7 +83,11 @@ class Notes:
         """
         for one in volumes:
             about = About(
-                one.used_ms, backed_up_ms=one.backed_up_ms, verified=one.verified or None, expected=True
+                one.used_ms,
+                backed_up_ms=one.backed_up_ms,
+                verified=one.verified or None,
+                expected=not one.folder,
+                folder=one.folder or "",
             )
             self._replace_apart(one.key, about, sync=True)
 

@@ -24,10 +24,10 @@ from msgspec.structs import replace
 from swarmlet import _native
 from swarmlet.clock import Clock
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
-from swarmlet.model.folders import share_command
+from swarmlet.model.folders import ListedFolder, share_command
 from swarmlet.model.spec import Access, File, Volume
 from swarmlet.model.volume_paths import SINGLE_FILE, declared_volumes
-from swarmlet.model.volumes import Kept, Key, Verified, describe_other_kind, key_of
+from swarmlet.model.volumes import Kept, Key, Verified, describe_other_kind, key_of, name_folder_volume
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.driver_protocol import Job, NotYetError
 from swarmlet.workloads.persistence.eviction import used_below
@@ -154,8 +154,18 @@ class TooFull(NamedTuple):
 class Volumes:
     """The volumes of this node, and the assignments that use them."""
 
-    def __init__(self, root: Path, clock: Clock, engine: Callable[[], EngineVolumes] | None = None) -> None:
-        """Store volumes in ``root``, which the first one creates; ``engine`` has those of containers."""
+    def __init__(
+        self,
+        root: Path,
+        clock: Clock,
+        engine: Callable[[], EngineVolumes] | None = None,
+        shared: Callable[[], Iterable[ListedFolder]] = tuple,
+    ) -> None:
+        """Store volumes in ``root``, which the first one creates.
+
+        ``engine`` has those of containers. ``shared`` returns the host folders, and blocks on the disk.
+        """
+        self._shared = shared
         self._root = root
         self._clock = clock
         self._make_engine = engine
@@ -202,7 +212,7 @@ class Volumes:
         files = dict.fromkeys(self._known[key].engine for volume, key in wanted if volume.file)
         places += (HostPath(name, f"{_HELD_AT}{number}") for number, name in enumerate(files))
         names = [volume.name for volume in declared]
-        self._take(job.assignment, names)
+        await self._take(job.assignment, names)
         return Grant(places=tuple(places), labels={LABEL: ",".join(names)} if names else {})
 
     def _is_of_other_kind(self, key: Key, *, in_engine: bool) -> bool:
@@ -303,14 +313,20 @@ class Volumes:
 
     async def recall(self, job: Job, labels: Mapping[str, str]) -> None:
         """Record the volumes of a container that runs on."""
-        self._take(job.assignment, filter(None, labels.get(LABEL, "").split(",")))
+        await self._take(job.assignment, filter(None, labels.get(LABEL, "").split(",")))
 
     async def take_back(self, assignment_id: str) -> None:
         """Free the volumes of an assignment; their content stays."""
         self._users.pop(assignment_id, None)
 
-    def _take(self, assignment: Assignment, declared: Iterable[str]) -> None:
-        volumes = (*assignment.spec.volumes, *(Volume(name, "") for name in declared))
+    async def _take(self, assignment: Assignment, declared: Iterable[str]) -> None:
+        spec = assignment.spec
+        folders = {name_folder_volume(folder): folder.name for folder in spec.data_folders}
+        for name, folder in folders.items():
+            await asyncio.to_thread(
+                self.note_folder, key_of(spec, assignment.replica, Volume(name, "")), folder
+            )
+        volumes = (*spec.volumes, *(Volume(name, "") for name in (*declared, *folders)))
         if volumes:
             self.given += 1
             self._users[assignment.assignment_id] = {
@@ -319,6 +335,20 @@ class Volumes:
                 )
                 for volume in volumes
             }
+
+    def note_folder(self, key: Key, name: str, used_ms: int = 0) -> None:
+        """Record that a replica keeps data in a host folder, unless that is common storage. Blocks."""
+        before = self._known.get(key, _NEW)
+        if path := next((one.path for one in self._shared() if one.name == name and not one.common), ""):
+            used_ms = max(used_ms or self._clock.wall_ms(), before.used_ms + 1)
+            self._known[key] = replace(before, used_ms=used_ms, folder=path)
+            with contextlib.suppress(OSError):  # a full disk must not stop the replica
+                self._make_directories(self._place(key))
+                self._notes.write(key, self._known[key], sync=False)
+        elif before.folder:
+            self._notes.forget(key)
+            _native.remove_tree(str(self._place(key)))
+            del self._known[key]
 
     def has_any(self, assignment_id: str) -> bool:
         """Return whether an assignment has volumes."""
@@ -400,6 +430,7 @@ class Volumes:
                 about.backed_up_ms,
                 key in self._lost,
                 about.verified or UNSET,
+                about.folder or UNSET,
             )
             for key, about in sorted(self._known.items())
         )
@@ -478,7 +509,12 @@ class Volumes:
         Raises:
             SwarmletError: The engine does not answer or refuses, or the disk cannot be written.
         """
-        wanted = {volume.key: volume for volume in volumes if volume.key not in self._known}
+        unknown = [volume for volume in volumes if volume.key not in self._known]
+        names = {one.path: one.name for one in await asyncio.to_thread(self._shared)}
+        for volume, path in ((volume, volume.folder) for volume in unknown if volume.folder):
+            if await asyncio.to_thread(_has_entries, path):  # else this is another disk
+                await asyncio.to_thread(self.note_folder, volume.key, names.get(path, ""), volume.used_ms)
+        wanted = {volume.key: volume for volume in unknown if not volume.folder}
         for key, name in (await self._engine.inherit(wanted, node_uids) if wanted else {}).items():
             await asyncio.to_thread(self.replace, key, Stored(name, Path(), held=False), wanted[key].used_ms)
             await asyncio.to_thread(self.mark, key, wanted[key].backed_up_ms, wanted[key].verified or None)
@@ -492,7 +528,7 @@ class Volumes:
     def stored(self, key: Key) -> Stored | None:
         """Return the place of a volume's data; ``None`` for one that is unknown, lost or not yet filled."""
         about = self._known.get(key)
-        if about is None or key in self._lost or (about.empty and not about.read):
+        if about is None or about.folder or key in self._lost or (about.empty and not about.read):
             return None
         return Stored(about.engine, self._place(key) / _DATA, about.held)
 
@@ -613,6 +649,13 @@ class Volumes:
 def _lost(key: Key) -> NotYetError:
     name, last = f"{key[0]}/{key[2]}", "the volume existed at an earlier start"
     return NotYetError(error(Code.VOLUME_LOST, volume=name, node="this node", last=last))
+
+
+def _has_entries(path: str) -> bool:
+    try:
+        return any(Path(path).iterdir())
+    except OSError:
+        return False
 
 
 def _mark(directory: Path) -> bool:

@@ -6,10 +6,11 @@ import contextlib
 import os
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Final, NamedTuple
 
 from swarmlet.errors import Code, SwarmletError
-from swarmlet.link.stream_targets import ArchiveTarget, BackupPartTarget, SummaryPart, Written
+from swarmlet.link.stream_targets import ArchiveTarget, BackupFile, BackupPartTarget, SummaryPart, Written
 from swarmlet.transfer import archive, backup_folder
 from swarmlet.transfer.archive import Archive
 from swarmlet.transfer.backup_parts import send_part
@@ -22,23 +23,38 @@ _TRUSTED_S: Final = 600.0
 _MOST_CHECKED: Final = 100
 
 
-def listing(folder: str, verified: VerifiedBackups) -> dict[str, tuple[int, bool]]:
-    """Return the bytes of the newest backups in a folder and whether they are verified, by name."""
+def listing(folder: str, verified: VerifiedBackups) -> dict[str, BackupFile]:
+    """Return the newest backups in a folder by their names."""
     files = backup_folder.newest_backups(folder)
     whole = verified.among(folder, files)
-    return {name: (status.st_size, name in whole) for name, status in files.items()}
+    return {
+        name: BackupFile(status.st_size, name in whole, backup_folder.read_origin(folder, name))
+        for name, status in files.items()
+    }
 
 
 def write(folder: str, target: ArchiveTarget, verified: VerifiedBackups) -> Written:
     """Write what was received as a backup, read it back, and then delete old ones."""
-    name = archive.file_name(target.name, target.made_ms)
-    path = f"{folder}/{name}"
-    with backup_staging(folder, target.name) as staged:
-        size = archive.write_archive(staged, target.sources, path, target.name, target.made_ms)
+    label = archive.Label(target.name, target.made_ms, target.origin)
+    name = backup_folder.name_new_backup(folder, label)
+    path, is_whole = f"{folder}/{name}", partial(_check, folder, verified)
+    with backup_staging(folder, target.name, target.origin) as staged:
+        size = archive.write_archive(staged, target.sources, path, label)
         verified.add(folder, name, os.lstat(path))
-        deleted, protected = backup_folder.prune(folder, name, target.keep, target.backed_up)
+        deleted, protected = backup_folder.prune(folder, name, target.keep, target.backed_up, is_whole)
     verified.forget(folder, deleted)
     return Written(path=path, size=size, deleted=deleted, protected=protected)
+
+
+def _check(folder: str, verified: VerifiedBackups, name: str) -> bool:
+    """Return whether a backup is whole; one that has not changed since it was verified is not read again."""
+    with contextlib.suppress(SwarmletError, OSError), backup_folder.opened_backup(folder, name) as (_, file):
+        status = os.fstat(file.fileno())
+        if not verified.among(folder, {name: status}):
+            archive.check_archive(file, name)
+            verified.add(folder, name, status)
+        return True
+    return False
 
 
 class _Checked(NamedTuple):
@@ -50,8 +66,8 @@ class _Checked(NamedTuple):
 class BackupReader:
     """Sends parts of backups. A restore asks for several, and its backup is checked only once."""
 
-    def __init__(self, verified: VerifiedBackups) -> None:
-        self._verified = verified
+    def __init__(self, verified: VerifiedBackups, cluster_id: str = "") -> None:
+        self._verified, self._cluster_id = verified, cluster_id
         self._checked: dict[tuple[int, ...], _Checked] = {}
 
     def send(
@@ -65,7 +81,7 @@ class BackupReader:
 
         with (
             backup_folder.reading(folder),
-            backup_folder.opened_backup(folder, target.name) as (name, file),
+            backup_folder.opened_backup(folder, target.name, self._cluster_id) as (name, file),
             self._noting_damage(folder, name),
         ):
             status = os.fstat(file.fileno())

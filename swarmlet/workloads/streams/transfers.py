@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.events import Carried
 from swarmlet.link.fixed_text import memory_source
 from swarmlet.link.stream_descriptors import StreamDescriptors
@@ -74,10 +74,10 @@ class Transfers:
         self._settings = settings
         self._volumes = volumes
         self._used = used
-        self._exporter = Exporter(volumes, copies, replicas, settings.data_dir)
-        self._installer = Installer(volumes, copies, replicas.runs)
+        self._exporter = Exporter(volumes, copies, replicas, settings.data_dir, self._find_data_folder)
+        self._installer = Installer(volumes, copies, replicas.runs, self._find_data_folder)
         self._verified = VerifiedBackups(settings.data_dir)
-        self._reader = folder_backups.BackupReader(self._verified)
+        self._reader = folder_backups.BackupReader(self._verified, settings.node.cluster_id)
         #: The bytes so far and of all, for each receiver and each check that is under way.
         self._progress: dict[str, tuple[int, int]] = {}
         self._ahead = AheadByName()
@@ -111,7 +111,7 @@ class Transfers:
                 stream = _conversation(partial(self._receive, target.name, path, ahead=target.ahead))
             case ReceiveTarget():
                 stream = _conversation(
-                    partial(self._receive_backup, target.name, await self._backup_folder(target))
+                    partial(self._receive_backup, target, await self._backup_folder(target))
                 )
             case FetchTarget() | BackupFileTarget() | BackupPartTarget():
                 path = await asyncio.to_thread(self._lent_path, target.folder, read_only=True)
@@ -147,8 +147,7 @@ class Transfers:
                 }
                 return await self._installer.copy_into(folders)
             case InstallTarget():
-                losses = await self._install(target)
-                return Installed(self._volumes.kept(), losses)
+                return await self._install(target)
         await self._mark(target)
         return NodeVolumes(self._volumes.kept())
 
@@ -164,6 +163,16 @@ class Transfers:
     def _shared(self, folder: str, host_path: str = "", *, read_only: bool = False) -> HostPath:
         provider = FolderProvider(self._settings.sharing, self._settings.node, self._settings.data_dir)
         return provider.place(Folder(folder, "/", read_only=read_only), host_path)
+
+    def _find_data_folder(self, folder: Folder) -> str:
+        """Return the path of a host folder that is copied; that needs the rights of root in a container."""
+        if not self._settings.allows_root():
+            name = folder.host_path or folder.name
+            raise invalid_request(
+                f"{name} cannot be copied, because {self._settings.node.name} lets no container run as root",
+                f"add  exclude: [{name}]  to the backup settings, or restore other volumes with  --only",
+            )
+        return self._shared(folder.name, folder.host_path or "").source
 
     def _lent_path(self, folder: str, *, read_only: bool = False) -> str:
         path = self._shared(folder, read_only=read_only).source
@@ -212,11 +221,11 @@ class Transfers:
             if not writing.arriving.is_whole:
                 self._ahead.drop_soon(name, writing)
 
-    async def _receive_backup(self, name: str, folder: str, channel: Channel) -> None:
+    async def _receive_backup(self, target: ReceiveTarget, folder: str, channel: Channel) -> None:
         def work() -> None:
             with (
-                backup_staging(folder, name, channel.check_aborted) as staged,
-                self._progress_of(name) as on_progress,
+                backup_staging(folder, target.name, target.origin, channel.check_aborted) as staged,
+                self._progress_of(target.name) as on_progress,
             ):
                 receive(channel, staged, on_progress=on_progress)
 
@@ -227,7 +236,7 @@ class Transfers:
     ) -> None:
         def work() -> None:
             if isinstance(target, FetchTarget):
-                backup_fetch.send_backup(channel, folder, target.name)
+                backup_fetch.send_backup(channel, folder, target.name, self._settings.node.cluster_id)
             elif isinstance(target, BackupFileTarget):
                 backup_fetch.send_file(channel, folder, target.name)
             else:
@@ -246,22 +255,23 @@ class Transfers:
                 return_exceptions=True,
             )
 
-    async def _install(self, target: InstallTarget) -> tuple[str, ...]:
+    async def _install(self, target: InstallTarget) -> Installed:
         path = await self._staging_path(target.name)
         writing = self._ahead.take(target.name) if target.owners else None
         await self._ahead.drop(target.name, target.owners)
         if writing is not None and (written := await writing.result()) is not None:
-            return await self._installer.put_in_place(written, target)
+            losses = await self._installer.put_in_place(written, target)
+            return Installed(self._volumes.kept(), losses)
         with contextlib.ExitStack() as opened:
             staged = await in_thread(partial(opened.enter_context, staging(path)))
-            losses = await self._installer.install(target, staged) if target.owners else ()
+            installed = await self._installer.install(target, staged) if target.owners else None
             is_large = target.owners and staged.size > _QUICKLY_REMOVED  # the application waits to start
             await in_thread(partial(unfinished_copies.remove_later, path) if is_large else staged.discard)
-        return losses
+        return installed or Installed(self._volumes.kept())
 
     async def _mark(self, target: MarkTarget) -> None:
         for volume in self._volumes.kept():
-            if any(owner.has(volume.key) for owner in target.owners):
+            if any(owner.has(volume) for owner in target.owners):
                 await asyncio.to_thread(
                     self._volumes.mark, volume.key, target.backed_up_ms, target.verified, target.used_ms
                 )

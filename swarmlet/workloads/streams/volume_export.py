@@ -12,13 +12,17 @@ import math
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import accumulate
 from typing import Final, NamedTuple
 
 from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import ExportTarget, Owner, Passes
+from swarmlet.model.sizes import amount
+from swarmlet.model.spec import Folder
 from swarmlet.model.text import printable, program_name
-from swarmlet.model.volumes import Key
+from swarmlet.model.volumes import Key, refuse_unnamed_folder
 from swarmlet.transfer.channel import Channel
+from swarmlet.transfer.holes import data_size
 from swarmlet.transfer.messages import Tree
 from swarmlet.transfer.sender import Sender
 from swarmlet.transfer.staging import unwritable
@@ -47,9 +51,11 @@ class _Volume(NamedTuple):
     key: Key
     tree: Tree
     read: Pass
+    #: The keys under which other replicas use the same host folder.
+    aliases: tuple[Key, ...] = ()
 
     def __str__(self) -> str:
-        return f"the volume {self.key[2]} of {self.key[0]}"
+        return f"the volume {self.key[2]} of {self.tree.name.split('/')[1]}"
 
 
 class Exporter:
@@ -61,8 +67,13 @@ class Exporter:
         copies: Callable[[], VolumeCopies],
         replicas: Replicas,
         folder: str,
+        find_folder: Callable[[Folder], str],
     ) -> None:
-        """Export ``volumes``; ``folder`` takes the changes that are made during an export."""
+        """Export ``volumes``; ``folder`` takes the changes that are made during an export.
+
+        ``find_folder`` returns the path of a host folder, or refuses it; it blocks on the disk.
+        """
+        self._find_folder = find_folder
         self._volumes = volumes
         self._copies = copies
         self._replicas = replicas
@@ -87,6 +98,7 @@ class Exporter:
             if target.passes is not Passes.LAST:
                 await self._volumes.measure(_MEASURE_S)
             volumes = await readers.enter_async_context(self._readers(target.owners))
+            volumes += await readers.enter_async_context(self._folder_readers(target.owners))
             export = _Export(Sender(channel, target.source, known), channel, volumes, self._size(volumes))
             await export.begin_pass()  # a receiver without room refuses before anything runs
             await self._run_commands(target.commands)
@@ -121,7 +133,9 @@ class Exporter:
             (owner, kept.key, stored)
             for owner in owners
             for kept in self._volumes.kept()
-            if owner.has(kept.key) and ((stored := self._volumes.stored(kept.key)) or kept.lost)
+            if owner.has(kept)
+            and not kept.folder
+            and ((stored := self._volumes.stored(kept.key)) or kept.lost)
         ]
         in_engine, volumes = [stored.engine for _, _, stored in found if stored and stored.engine], []
         async with contextlib.AsyncExitStack() as reading:
@@ -141,8 +155,28 @@ class Exporter:
                 )
             yield volumes
 
+    @contextlib.asynccontextmanager
+    async def _folder_readers(self, owners: Sequence[Owner]) -> AsyncIterator[list[_Volume]]:
+        """Yield the host folders of some replicas, each with the way to read it."""
+        volumes = []
+        async with contextlib.AsyncExitStack() as reading:
+            for owner, copied in ((owner, owner.folder) for owner in owners if owner.folder):
+                key = owner.workload, owner.replica, owner.only
+                path = await asyncio.to_thread(self._find_folder, copied.folder)
+                read = await reading.enter_async_context(self._copies().folder_reader(key, path))
+                aliases = tuple(
+                    (one.workload, one.replica, one.only) for one in owners if one.only == owner.only
+                )
+                tree = Tree(f"{owner.tree}/{owner.only}", in_engine=True, held=False)
+                volumes.append(volume := _Volume(key, tree, read, aliases))
+                with _failures(volume):
+                    if copied.most_bytes and await in_thread(partial(_is_larger, read, copied.most_bytes)):
+                        refuse_unnamed_folder(copied.folder, f"has more than {amount(copied.most_bytes)}")
+            yield volumes
+
     def _users(self, volumes: Sequence[_Volume]) -> list[Run]:
-        ids = {user for volume in volumes for user in self._volumes.users(volume.key)}
+        keys = {key for volume in volumes for key in (volume.key, *volume.aliases)}
+        ids = {user for key in keys for user in self._volumes.users(key)}
         return [run for assignment_id, run in self._replicas.runs().items() if assignment_id in ids]
 
     async def _run_commands(self, commands: Mapping[str, tuple[str, ...]]) -> None:
@@ -199,6 +233,11 @@ class Exporter:
             raise error(
                 Code.TRANSFER_FAILED, detail="a replica started or stopped while its volumes were read"
             )
+
+
+def _is_larger(read: Pass, most_bytes: int) -> bool:
+    """Return whether the files of a tree have more than some bytes. Blocks."""
+    return any(size > most_bytes for size in accumulate(data_size(item.entry) for item in read(in_use=True)))
 
 
 def _last_lines(printed: str) -> str:

@@ -5,19 +5,24 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import shlex
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from swarmlet import _native
-from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.link.stream_targets import FoldersCopied, InstallTarget, Owner
+from swarmlet.errors import Code, SwarmletError, error, invalid_request
+from swarmlet.link.stream_targets import CopiedFolder, FoldersCopied, Installed, InstallTarget, Owner
+from swarmlet.model.names import few
+from swarmlet.model.spec import Folder
+from swarmlet.model.text import printable
 from swarmlet.model.volumes import Kept, Key, Verified, plain
 from swarmlet.transfer.listing import trees_of
 from swarmlet.transfer.messages import Entry, Tree
 from swarmlet.transfer.staging import Contents, Staging
 from swarmlet.transfer.threads import in_thread
+from swarmlet.transfer.tree_merge import Overlaid
 from swarmlet.transfer.tree_reader import Item
 from swarmlet.transfer.tree_writer import write_directory
 from swarmlet.workloads.containers.storage.volume_copies import Incoming, VolumeCopies
@@ -56,28 +61,71 @@ class Installer:
     """Installs volumes on this node."""
 
     def __init__(
-        self, volumes: Volumes, copies: Callable[[], VolumeCopies], runs: Callable[[], Mapping[str, Run]]
+        self,
+        volumes: Volumes,
+        copies: Callable[[], VolumeCopies],
+        runs: Callable[[], Mapping[str, Run]],
+        find_folder: Callable[[Folder], str],
     ) -> None:
-        """Install into ``volumes``; ``runs`` returns the running replicas by their assignments' ids."""
+        """Install into ``volumes``; ``runs`` returns the running replicas by their assignments' ids.
+
+        ``find_folder`` returns the path of a host folder, or refuses it; it blocks on the disk.
+        """
+        self._find_folder = find_folder
         self._volumes = volumes
         self._copies = copies
         self._runs = runs
 
-    async def install(self, target: InstallTarget, staged: Staging) -> tuple[str, ...]:
-        """Install the trees that ``target`` names; return what this node's file systems did not keep.
+    async def install(self, target: InstallTarget, staged: Staging) -> Installed:
+        """Install the trees that ``target`` names.
 
         Raises:
-            SwarmletError: Nothing was installed: a volume is in use, a tree cannot be written, or a copy that
-                has to be exact is not.
+            SwarmletError: No volume was replaced: one is in use, a tree cannot be written, or a copy that has
+                to be exact is not. Host folders are written one after another, before the exchange.
             OSError: Likewise.
         """
         listing = partial(staged.listing, [target.source])
         trees = await in_thread(lambda: [tree for tree, _ in trees_of(listing())])
         self._refuse_used([_key_of(tree, target.owners) for tree in trees])
-        contents = await in_thread(partial(staged.contents, [target.source]))
-        return await self.put_in_place(
-            await self.write(trees, target.owners, Source(staged.path, listing, contents)), target
+        source = Source(staged.path, listing, await in_thread(partial(staged.contents, [target.source])))
+        by_tree = {f"{owner.tree}/{owner.only}": owner.folder for owner in target.owners if owner.folder}
+        written = await self.write(
+            [tree for tree in trees if tree.name not in by_tree], target.owners, source
         )
+        results = {}
+        async with contextlib.AsyncExitStack() as unfinished:
+            unfinished.push_async_callback(written.unfinished.aclose)
+            for tree in (tree for tree in trees if tree.name in by_tree):
+                folder = by_tree[tree.name].folder
+                results[folder.host_path or folder.name] = await self._overlay(
+                    tree, by_tree[tree.name], source, target
+                )
+            unfinished.pop_all()
+        losses = await self.put_in_place(written, target)
+        losses += tuple(f"{loss} in {name}" for name, result in results.items() for loss in result.losses)
+        extras = {name: result.extras for name, result in results.items() if result.extras}
+        return Installed(self._volumes.kept(), losses, extras)
+
+    async def _overlay(
+        self, tree: Tree, copied: CopiedFolder, source: Source, target: InstallTarget
+    ) -> Overlaid:
+        """Write a tree over its host folder, and record that all of its users have their data there."""
+        key, path = _key_of(tree, target.owners), await asyncio.to_thread(self._find_folder, copied.folder)
+        result = await self._copies().overlay(
+            key, path, _items(source, tree, bytearray(), is_last=False), copied
+        )
+        if names := few([printable(one.decode(errors="replace"), 80) for one in result.conflicts], 5):
+            option = f"--clean {shlex.quote(copied.folder.host_path or copied.folder.name)}"
+            hint = (
+                f"to delete what the backup lacks, add  {option}"
+                if copied.replaces
+                else "to overwrite it, add  --replace"
+            )
+            raise invalid_request(f"{path} differs from the backup in {names}", hint)
+        for user in ((one.workload, one.replica, one.only) for one in target.owners if one.only == key[2]):
+            await asyncio.to_thread(self._volumes.note_folder, user, copied.folder.name, target.used_ms)
+            await asyncio.to_thread(self._volumes.mark, user, target.backed_up_ms, Verified())
+        return result
 
     async def write(self, trees: Sequence[Tree], owners: Sequence[Owner], source: Source) -> Written:
         """Write trees beside the present volumes, which may be in use; raise as :meth:`install`."""

@@ -38,8 +38,9 @@ def test_a_rollback_undoes_only_the_last_update_of_an_app(world: World) -> None:
     assert after_rollback("shop") == "new old old"
     assert after_rollback("shop") == "new new new"
     assert after_rollback("shop/shop") == "new new old"
-    assert after_rollback("shop") == "new old old"
-    assert after_rollback("shop", "--to", "1") == "new old old", "only the service of that name"
+    assert after_rollback("shop") == "new new new", "that was the last change of the app"
+    assert after_rollback("shop", "--to", "1") == "new new old", "only the service of that name"
+    assert after_rollback("api", "--to", "1") == "new old old"
     assert after_rollback("db", "--to", "1") == "old old old"
     assert world.stratoswarm("rollback", "nothing").returncode == 5
 

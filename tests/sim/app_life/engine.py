@@ -19,6 +19,7 @@ import msgspec
 from swarmlet.link.fixed_text import memory_source
 from swarmlet.model.pull_progress import Fetched
 from swarmlet.transfer.threads import in_thread
+from swarmlet.transfer.tree_merge import overlay
 from swarmlet.transfer.tree_reader import directory_items
 from swarmlet.transfer.tree_writer import write_directory
 from swarmlet.workloads.containers.storage.volume_copies import Copied
@@ -125,6 +126,13 @@ class VolumeStore:
         yield {
             name: partial(directory_items, str(self.folder / name)) for name in names if await self.has(name)
         }
+
+    @contextlib.asynccontextmanager
+    async def folder_reader(self, _key, path: str):
+        yield partial(directory_items, path)
+
+    async def overlay(self, _key, path: str, items, how):
+        return await in_thread(partial(overlay, items, path, replaces=how.replaces, deletes=how.deletes))
 
     async def write(self, trees) -> dict:
         copied = {}

@@ -164,8 +164,20 @@ class Life:
 
     def _deploy(self, name: str, file: File, options: tuple[str, ...], whole) -> None:
         self._write_file(file)
+        self._forget_distant_volumes(file)
         words, succeeds = ("deploy", "--no-adopt", *options), name == "deploy"
         self._perform(Operation(name, words, whole, _list_images(file), may_migrate=True, succeeds=succeeds))
+
+    def _forget_distant_volumes(self, file: File) -> None:
+        """Delete what a recovery or a restore has left on the other node, if the file needs it again."""
+        if not (self.is_calm and self.is_surely(lambda app: app.current)):
+            return
+        volumes, node = self._list_volumes(), self.find_node()
+        unused = {part.volume for part in file.values()}.difference(*(app.volumes for app in self.states))
+        for name in unused - {one["name"] for one in volumes if one["node"] == node}:
+            if any(one["name"] == name for one in volumes):
+                self.world.run_well("volume", "rm", name, "--app", "shop", "--yes")
+                self.states = [app._replace(data={**app.data, name: ()}) for app in self.states]
 
     def roll_back(self) -> None:
         self._perform(Operation("rollback", ("rollback", "shop"), lambda app: [app.roll_back()]))

@@ -68,13 +68,19 @@ class Node:
         self._tasks: set[asyncio.Task] = set()
         (folder / "agent").mkdir(parents=True)
 
-    def share(self, name: str) -> None:
-        (self._folder / name).mkdir()
-        self._shared += (ListedFolder(name, str(self._folder / name)),)
+    def share(self, name: str, common: Path | None = None) -> Path:
+        """Share a folder of this node, or ``common`` storage; the cluster learns of it at the next hello."""
+        path = common or self._folder / name
+        path.mkdir(exist_ok=True)
+        self._shared += (ListedFolder(name, str(path), common=common is not None),)
+        return path
 
     async def switch_on(self, cluster_id: str) -> None:
         identity = driver_protocol.Node(cluster_id, self.uid, self.name)
-        settings = Settings(str(self._folder / "agent"), identity, sharing=lambda: Sharing(self._shared))
+        data_dir = str(self._folder / "agent")
+        settings = Settings(
+            data_dir, identity, sharing=lambda: Sharing(self._shared), allows_root=lambda: True
+        )
         self._supervisor = Supervisor(
             settings,
             now_ms=self._clock.wall_ms,
@@ -89,7 +95,7 @@ class Node:
 
     def _make_drivers(self, settings: Settings) -> OwnDrivers:
         store, root = self.engine.store, volumes_root(settings.data_dir, settings.node.cluster_id)
-        volumes = self.engine.volumes = Volumes(root, self._clock, lambda: store)
+        volumes = self.engine.volumes = Volumes(root, self._clock, lambda: store, lambda: self._shared)
         given = OwnDrivers({Kind.PROCESS: FakeDriver(), Kind.CONTAINER: self.engine})
         given.whole = Drivers(given, None, volumes)
         given.whole.fetcher = lambda: self.engine

@@ -94,7 +94,9 @@ def volume(tmp_path: Path) -> Path:
 def backup_of(volume: Path, folder: Path) -> Path:
     send(folder / "staged", directory_items(str(volume)))
     with staging(str(folder / "staged")) as staged:
-        archive.write_archive(staged, ["a"], str(folder / "shop.tar"), "shop", 1_700_000_000_000)
+        archive.write_archive(
+            staged, ["a"], str(folder / "shop.tar"), archive.Label("shop", 1_700_000_000_000)
+        )
     return folder / "shop.tar"
 
 

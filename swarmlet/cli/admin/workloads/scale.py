@@ -321,8 +321,6 @@ def _moves_with_volumes(args: argparse.Namespace, api: Api, render: Renderer) ->
     from swarmlet.client import transfers  # noqa: PLC0415 - other changes need none of it
 
     limit_s = None if args.timeout is None else float(length_of_time(args.timeout))
-    items = api.workloads.list().items
-    transfers.warn_of_folders((one for one in items if args.workload in {one.name, one.spec.app}), render)
     job = transfers.begin_move(api, args.to, args.workload, args.replica)
     if job is not None and args.detach:
         render.out(f"{args.workload} is moving to {args.to}")

@@ -59,7 +59,8 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Remove applications; their data stays unless the user asks for it."""
 
     def remove_one(name: str) -> None:
-        volumes = app_removal.volumes_of(api, name) if args.volumes else []
+        own = app_removal.volumes_of(api, name) if args.volumes else []
+        volumes = [one for one in own if not one.folder]
         if volumes and not args.yes:
             what = f"{name} with the data in {_listed(volumes)}"
             agree(
@@ -69,8 +70,11 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
                 api,
                 render,
             )
-        kept = app_removal.remove(api, name, render, with_volumes=args.volumes)
+        left = app_removal.remove(api, name, render, with_volumes=args.volumes)
+        kept = [one for one in left if not one.folder]
         render.out(name)
+        if folders := sorted({f"{one.folder} on {one.node}" for one in (*own, *left) if one.folder}):
+            render.say(f"the files in host folders are kept: {few(folders, 10)}")
         if volumes:
             render.say(f"deleted {_listed(volumes)}")
         if kept:

@@ -183,6 +183,7 @@ async def planned(
     old_pins.refuse(cluster, diffs)
     refuse_uncopied_schedules(cluster, specs)
     refuse_unpinned_volumes(cluster, specs)
+    volume_users.refuse_split(cluster, () if occasion.is_held else specs)
     refuse_offsite(context.access, (diff.spec for diff in diffs))  # also those that it would prune
     warnings += tuple(host_names.still_connected(cluster, diffs))
     warnings += tuple(host_warnings(cluster, request, diffs))

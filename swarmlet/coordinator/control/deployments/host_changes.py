@@ -103,9 +103,8 @@ def host_warnings(
                     f" {volume.name}, and is not copied"
                 )
     specs = [diff.spec for diff in diffs if diff.change is not Change.REMOVE]
-    if copied or any(spec.backup for spec in specs):
+    if any(spec.backup for spec in specs):
         yield from _warn_of_folders(specs)
-    yield from ambiguous_folders(cluster, specs)
     if any(host_access(diff.spec) for diff in diffs):
         whole = cluster.whole
         allowing = [agent.facts for agent in whole.agents.values() if PRIVILEGED in agent.facts]
@@ -253,16 +252,3 @@ def refuse_unpinned_volumes(cluster: ClusterState, specs: Sequence[WorkloadSpec]
 def _list_external(spec: WorkloadSpec) -> list[str]:
     host = host_access(spec)
     return [volume.name for volume in (host.volumes if host else ()) if not volume.type]
-
-
-def ambiguous_folders(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> Iterator[WarningText]:
-    """Yield a warning if a single replica writes to a path that several of its possible nodes share."""
-    for spec in (one for one in specs if one.replicas == 1 and one.mode is not Mode.DAEMON):
-        for path in (one.host_path for one in spec.folders or () if one.host_path and not one.read_only):
-            if len(nodes := possible_nodes(cluster, specs, spec, path)) > 1:
-                yield Tolerated.HOST_FOLDERS.note(
-                    f"{few(nodes, 3)} all share the host folder {path}, and {spec.own_name} may start on"
-                    " any of them. Unless they use the same storage, pin the service with the constraint"
-                    "  node.hostname == NODE"
-                )
-                return

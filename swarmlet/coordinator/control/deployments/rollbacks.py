@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.apps.definitions import is_job
+from swarmlet.coordinator.apps.definitions import is_job, is_same_definition
 from swarmlet.coordinator.apps.records import Aim, Instance, Purpose, Target
 from swarmlet.coordinator.apps.targets import compare, find_definition_of, overlay
 from swarmlet.coordinator.control.access.name_checks import refuse_offsite
@@ -22,7 +22,7 @@ from swarmlet.coordinator.scheduling.updates.way_back import WayBack
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import find_latest, list_members, list_unstopped
 from swarmlet.coordinator.state.names import is_over, shown_name
-from swarmlet.coordinator.state.rendering import find_definition, render
+from swarmlet.coordinator.state.rendering import find_definition, render, render_service
 from swarmlet.coordinator.state.safe_target import find_safe_target, is_restarting
 from swarmlet.coordinator.store.results import LostRaceError, Result
 from swarmlet.coordinator.store.work_commands import Steer
@@ -83,8 +83,12 @@ def find_earlier(cluster: ClusterState, row: WorkloadRecord) -> int:
     older = (number for target in worked if (number := target.services.get(service, 0)) < present)
     last = find_definition_of(instance, row, row.rollout.previous)
     choices = (last, app.previous.services.get(service, 0) if app.previous else 0, *older)
-    kept = (number for number in choices if find_definition(cluster, instance, service, number))
-    return next((number for number in kept if number != present), 0)
+    now = cluster.whole_spec(row.workload_id)
+    for number in (number for number in choices if number != present):
+        spec = render_service(cluster, instance, service, number)
+        if spec and not is_same_definition(old_pins.corrected(cluster, spec, row), now):
+            return number
+    return 0
 
 
 async def roll_back_service(

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from swarmlet.coordinator.scheduling.colocation import members_of
 from swarmlet.coordinator.scheduling.shared_volumes import rows_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.volume_owners import name_volume
 from swarmlet.errors import usage_error
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -36,6 +38,28 @@ def refuse_apart(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> None:
                 f"move the volumes to one node with  stratoswarm migrate {workload} --to {node}  and try"
                 " again",
             )
+
+
+def refuse_split(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> None:
+    """Refuse a service that joins its app, if its earlier data is on another node than the app."""
+    members = members_of(cluster, cluster.apps.find_instance(specs[0].app)) if specs else []
+    homes = [home for row in members if not is_over(cluster, row) and (home := home_of(cluster, row, 0))]
+    present = {row.spec.name for row in members if not is_over(cluster, row)}
+    for spec in (one for one in specs if homes and one.together and one.name not in present):
+        keys = {*_keys([spec]), *cluster.homes.list_keys(spec.name)} if spec.mode is not Mode.DAEMON else ()
+        for key in sorted(keys):
+            copies = {uid: copy for uid, copy in cluster.homes.copies(key).items() if not copy.lost}
+            if copies and homes[0].node_uid not in copies:
+                node, name = (
+                    cluster.called(max(copies, key=lambda uid: copies[uid].used_ms)),
+                    name_volume(cluster, key),
+                )
+                raise usage_error(
+                    f"{spec.own_name} would not run with the rest of {spec.app} on {homes[0].name}, because"
+                    f" its volume {key[2]} is on {node}",
+                    f"to go on with that data, run  stratoswarm migrate {spec.app} --to {node};  to start"
+                    f" empty, run  stratoswarm volume rm {name} --node {node}",
+                )
 
 
 def _keys(specs: Iterable[WorkloadSpec]) -> set[Key]:

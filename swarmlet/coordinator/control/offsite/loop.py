@@ -16,6 +16,7 @@ from swarmlet.coordinator.control.offsite.timing import RETRY_MS, is_due
 from swarmlet.coordinator.control.workloads.scaling import trigger
 from swarmlet.coordinator.state.offsite_copier import copier_of
 from swarmlet.coordinator.store import queries
+from swarmlet.coordinator.transfers.application_lookup import make_origin
 from swarmlet.coordinator.transfers.backups import copy_to_lender, write_archive
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.local_end import local_end
@@ -98,7 +99,9 @@ async def _back_up(context: Context, node: NodeRecord, folder: str, job: Job) ->
     job.report("writing the backup")
     with await in_thread(write) as file:
         sources = {COORDINATOR: local_end(partial(_send, file, made_ms))}
-        archive = ArchiveTarget(CLUSTER, folder, (COORDINATOR,), made_ms, _KEEP)
+        archive = ArchiveTarget(
+            CLUSTER, folder, (COORDINATOR,), made_ms, _KEEP, origin=make_origin(services.cluster, CLUSTER)
+        )
         await copy_to_lender(services.transfers.steps, sources, node, archive, job)
         written = await write_archive(services.transfers.steps, node, archive, job)
     job.report(f"wrote {written.path} on {node.name}")

@@ -27,6 +27,7 @@ from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import (
     Ahead,
+    BackupFile,
     FetchTarget,
     InstallTarget,
     Owner,
@@ -45,7 +46,7 @@ from swarmlet.model.backups import (
     UploadView,
 )
 from swarmlet.model.deployment_view import ChangeView
-from swarmlet.model.names import few
+from swarmlet.model.names import few, to_node_name
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.warning_classes import WarningText
@@ -91,7 +92,10 @@ async def opened(
 
 async def _record_damage(context: Context, lender: NodeRecord, folder: str, name: str) -> None:
     """Record a damaged backup in the audit log: the nodes whose volumes are in it may be offline."""
-    damaged, view = context.services.cluster.damaged_backups, describe_backup(name, 0, verified=False)
+    damaged, view = (
+        context.services.cluster.damaged_backups,
+        describe_backup(name, BackupFile(0, verified=False)),
+    )
     if view and (backup := (lender.node_uid, folder, view.app, view.made_ms // 1000)) not in damaged:
         damaged.add(backup)
         with contextlib.suppress(SwarmletError):  # the damage is the failure to report
@@ -109,8 +113,12 @@ async def from_folder(context: Context, ref: str, request: FolderRestoreRequest)
 
     async def work(job: Job) -> None:
         async with opened(context, lender, wanted, job, early=not request.dry_run) as source:
-            inside = source.summary.manifest.name
-            if inside != app and request.replace and not (request.name or request.dry_run):
+            manifest, apps = source.summary.manifest, context.services.cluster.apps
+            inside = manifest.origin.app or manifest.name
+            is_other = manifest.name != to_node_name(app) or (
+                inside != wanted.name and manifest.origin.app and apps.find(wanted.name)
+            )
+            if is_other and request.replace and not (request.name or request.dry_run):
                 detail = f"the file is named after {app}, but contains a backup of {inside}"
                 raise invalid_request(detail, f"to restore that app, add  --as {inside}")
             await run(context, source, request, job)
@@ -253,7 +261,9 @@ class _Target:
         listed = (tree for tree in self.source.summary.manifest.trees if tree.name in trees)
         sent = tuple((trees[tree.name], tree.in_engine, tree.held) for tree in listed)
         ahead = Ahead(tuple(self.owners[name] for name in trees.values() if name in self.owners), sent)
-        receiver = backup_sources.unless_down(steps, record, ReceiveTarget(transfer, ahead=ahead))
+        # A host folder is written only while its app is stopped.
+        target = ReceiveTarget(transfer, ahead=None if any(one.folder for one in ahead.owners) else ahead)
+        receiver = backup_sources.unless_down(steps, record, target)
         async with steps.watching(record.node_uid, transfer, self.job.progress):
             sender = self.source.sender(VolumesPart(dict(trees)))
             await self.source.unless_damaged(node_copy.copy(sender, receiver, steps.clock, PATIENCE_S))

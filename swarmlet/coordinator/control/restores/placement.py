@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+import shlex
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -31,7 +32,7 @@ from swarmlet.coordinator.transfers.job_reruns import BackedUpJobs, Reruns, find
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
-from swarmlet.link.stream_targets import InstallTarget, Owner
+from swarmlet.link.stream_targets import Installed, InstallTarget, Owner
 from swarmlet.model.backup_layout import VOLUMES
 from swarmlet.model.backups import (
     RestorePlan,
@@ -44,7 +45,7 @@ from swarmlet.model.pulls import Finding
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.volumes import Key
-from swarmlet.model.warning_classes import Harmless, Tolerated
+from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself, pinned_image
 
 #: The replicas of a restore, by the uids of their nodes.
@@ -95,7 +96,7 @@ class Restore(NamedTuple):
         cluster, request = context.services.cluster, replace(request, deployment=deployment)
         if not specs:
             raise invalid_request("the backup contains no workload", "restore another backup")
-        owners = restore_plans.owners_of(cluster, specs, request.trees)
+        owners = restore_plans.with_consent(restore_plans.owners_of(cluster, specs, request.trees), request)
         claim(spec.name for spec in specs)
         if not request.replace:
             restore_plans.refuse_present(cluster, pool_of(cluster), specs, owners, only=request.only)
@@ -207,7 +208,8 @@ class Restore(NamedTuple):
         places: Places = {}
         for tree in sorted(owners.keys() & request.nodes.keys()):
             node = lookup.member_named(context, request.nodes[tree])
-            places.setdefault(node.node_uid, []).append(owners[tree])
+            users = restore_plans.list_other_users(specs, owners[tree])
+            places.setdefault(node.node_uid, []).extend((owners[tree], *users))
         await record(context, self.name, "volume restore", ", ".join(sorted({*request.nodes.values()}))[:255])
         return partial(_put_in_place, self, places, guard)
 
@@ -233,14 +235,9 @@ async def _put_in_place(checked: Restore, places: Places, guard: Callable[[], No
                     steps.clock.wall_ms(),
                     backed_up_ms=request.made_ms or 0,
                 )
-                losses = await _installed(steps, node_uid, install, job)
+                installed = await _installed(steps, node_uid, install, job)
                 restored.append(cluster.called(node_uid))
-                job.warn(
-                    *(
-                        Tolerated.INEXACT_RESTORE.note(f"the copy on {restored[-1]} lacks {loss}")
-                        for loss in losses
-                    )
-                )
+                job.warn(*_list_warnings(installed, restored[-1]))
             await steps.send_to(restore_plans.followers(rows, places))
             if is_kept:  # an earlier version may not read the volumes that stay
                 items = tuple(
@@ -299,8 +296,20 @@ async def _with_reruns(
     return (*others, *new)
 
 
-async def _installed(steps: Steps, node_uid: str, install: InstallTarget, job: Job) -> tuple[str, ...]:
-    """Let a node exchange its volumes; return what it did not keep."""
+def _list_warnings(installed: Installed, node: str) -> Iterator[WarningText]:
+    """Yield how the data on a node differs from its backup."""
+    for loss in installed.losses:
+        yield Tolerated.INEXACT_RESTORE.note(f"the copy on {node} lacks {loss}")
+    for folder, count in installed.extras.items():
+        yield Harmless.KEEPS_MORE.note(
+            f"{folder} on {node} keeps {count} {'entry' if count == 1 else 'entries'} that the backup lacks."
+            " If the app needs the exact state, as a database does, restore again with"
+            f"  --clean {shlex.quote(folder)}"
+        )
+
+
+async def _installed(steps: Steps, node_uid: str, install: InstallTarget, job: Job) -> Installed:
+    """Let a node exchange its volumes."""
     try:
         return await steps.change_volumes(node_uid, install)
     except SwarmletError as failure:

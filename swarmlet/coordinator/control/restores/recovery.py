@@ -21,6 +21,7 @@ from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.backup_folders import scheduled_folders
 from swarmlet.coordinator.store import backup_records
 from swarmlet.coordinator.transfers import node_data, pins, recovery_plans, restore_plans
+from swarmlet.coordinator.transfers.application_lookup import make_origin
 from swarmlet.coordinator.transfers.backups import why_unreachable
 from swarmlet.coordinator.transfers.destinations import lenders_of
 from swarmlet.coordinator.transfers.jobs import Job
@@ -186,7 +187,9 @@ class _Recovery:
         self, app: AppOnNode, backups: Sequence[_Found], notes: list[str], job: Job
     ) -> tuple[_Found, Contents] | None:
         """Return the newest backup that is whole and has the lost volumes; add a note for each newer one."""
-        for found in (one for one in backups if one.backup.app == app.application.name):
+        origin = make_origin(self.context.services.cluster, app.application.title)
+        named = (one for one in backups if one.backup.app == app.application.name)
+        for found in (one for one in named if one.backup.origin.may_be(origin)):
             try:
                 async with from_backups.opened(self.context, found.lender, found.target, job) as source:
                     contents = self._read_contents(app, source.summary)

@@ -296,7 +296,7 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
     home = home_of(cluster, row, replica)
     if home is not None and not request.leave_volumes:
         hint = _how_to_move(context, "the data too", row.spec.name, target.name)
-        raise volumes.left_behind(home, [(row, replica)], hint)
+        raise volumes.left_behind(cluster, home, [(row, replica)], hint)
     node = None if record is None else cluster.nodes.get(record.node_uid)
     # A replica with volumes that waits for its node, or is away with it, needs only a node to start on.
     waits = stays(row) and (node is None or node.state not in ONLINE)

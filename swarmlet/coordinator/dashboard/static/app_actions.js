@@ -110,7 +110,7 @@ export function AppActions({ app, removal }) {
 function Removal({ app, mayDelete, act, close }) {
   const [found] = useAnswer(mayDelete && "/v1/volumes");
   const [withData, setWithData] = useState(false);
-  const volumes = volumesOf(app, found?.items || []);
+  const volumes = volumesOf(app, found?.items || []).filter((one) => !one.folder);
   const offline = offlineNode(volumes, found?.silent);
   const total = size(volumes.reduce((sum, one) => sum + one.size, 0));
   const names = few(volumes.map((one) => `${one.service || one.workload}/${one.name} on ${one.node}`), 5);

@@ -34,7 +34,7 @@ function Folder({ place, choose }) {
   if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
   return html`<${Failure} why=${failure} />
     ${shown.length === 0 ? html`<p class="quiet">This folder has no backups yet</p>` : html`<${Table} name="Backups" columns=${["App", "Created", "Size", "Action"]}>
-      ${shown.map((one) => html`<tr key=${one.name}><th scope="row">${one.app}</th>
+      ${shown.map((one) => html`<tr key=${one.name}><th scope="row">${one.origin?.app || one.app}</th>
         ${cell("Created", html`${timeOf(one)}, <${Moment} ms=${one.made_ms} />`)}${cell("Size", size(one.size))}
         <td class="actions"><button type="button" aria-label="Restore ${one.app} of ${timeOf(one)} ..."
           onClick=${() => choose({ ...one, place, path: `/v1/backups/${part(one.name)}/restore` })}>Restore ...</button></td>

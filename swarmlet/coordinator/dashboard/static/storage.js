@@ -47,16 +47,17 @@ function Owner({ name, list, silent, again }) {
     onClick=${() => setOpen(open === title ? "" : title)}>${title} ...</button>`;
   const Form = open === "Move" ? Move : Backup;
   const removal = (one) => remove(`${one.name} of ${one.service || one.workload} on ${one.node}`,
-    one.lost ? "This gives up on the lost data. The app will start with an empty volume." : `This permanently deletes ${size(one.size)} of data.`,
+    one.lost ? "This gives up on the lost data. The app will start with an empty volume."
+      : one.folder ? `The app is then no longer tied to this node. The files in ${one.folder} are kept.` : `This permanently deletes ${size(one.size)} of data.`,
     `/v1/nodes/${one.node_uid}/volumes/${part(one.workload)}/${one.replica}/${part(one.name)}`);
   return html`<div class="heading"><h2>${name} <span class="quiet">${size(list.reduce((sum, one) => sum + one.size, 0))}</span></h2>
       <div class="tools">${may("admin") && toggle("Back up")}${may("operator") && toggle("Move")}</div></div>
     ${open && html`<${Form} name=${name} list=${list} begun=${() => { setOpen(""); again(); }} />`}${question}
     <${Table} isFixed name="Volumes of ${name}" columns=${["Volume", "Service", "Node", "Size", "Last used", "Last backup", "Action"]}>
-      ${shown.map((one) => html`<tr key="${one.node_uid}/${one.workload}/${one.replica}/${one.name}"><th scope="row">${one.name}</th>
+      ${shown.map((one) => html`<tr key="${one.node_uid}/${one.workload}/${one.replica}/${one.name}"><th scope="row">${one.folder || one.name}</th>
         ${cell("Service", `${one.service || one.workload}${one.replica ? `, replica ${one.replica}` : ""}`)}
         ${cell("Node", one.lost ? html`<span class="bad">lost from ${one.node}</span>` : html`<a href="#/nodes/${one.node_uid}">${one.node}</a>`)}
-        ${cell("Size", `${!one.size && (one.lost || Object.hasOwn(silent, one.node)) ? "?" : size(one.size)}${one.limit ? ` of ${size(one.limit)}` : ""}`)}
+        ${cell("Size", one.folder ? "host folder" : `${!one.size && (one.lost || Object.hasOwn(silent, one.node)) ? "?" : size(one.size)}${one.limit ? ` of ${size(one.limit)}` : ""}`)}
         ${cell("Last used", one.used_by ? "now" : `${ago(one.used_ms, at)} ago`)}
         ${cell("Last backup", html`<${LastBackup} of=${one} />`)}
         <td class="actions">${!one.used_by && may("operator") && removal(one)}</td></tr>`)}<//>${more}`;

@@ -10,13 +10,16 @@ from functools import partial
 from typing import Any, NamedTuple, Protocol
 from urllib.parse import quote
 
+from swarmlet.config.load import in_container
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.link.stream_targets import CopiedFolder
 from swarmlet.model.names import few
 from swarmlet.model.volumes import Key
 from swarmlet.transfer.copier_main import Merged
 from swarmlet.transfer.engine_volumes import Copier, Mount, copier, mount_to_read, remove_copier
 from swarmlet.transfer.staging import unwritable
 from swarmlet.transfer.threads import in_thread
+from swarmlet.transfer.tree_merge import Overlaid
 from swarmlet.transfer.tree_reader import ChangedError, Item, directory_items
 from swarmlet.transfer.tree_writer import OwnerError
 from swarmlet.workloads.containers.engine import Engine
@@ -76,6 +79,27 @@ class VolumeCopies:
                 reader = await running.enter_async_context(self._copier(mounts, writes=False))
                 passes |= {name: partial(reader.items, number) for number, name in enumerate(mounts)}
             yield passes
+
+    @contextlib.asynccontextmanager
+    async def folder_reader(self, key: Key, path: str) -> AsyncIterator[Pass]:
+        """Yield the way to read the host folder that a volume stands for, as containers see it."""
+        if not in_container() and await own_directory(self._engine, {"Mountpoint": path}):
+            yield partial(directory_items, await asyncio.to_thread(os.path.realpath, path))
+            return
+        async with self._copier({self._volumes.name_of(key): Mount("bind", path)}, writes=False) as reader:
+            yield partial(reader.items, 0)
+
+    async def overlay(self, key: Key, path: str, items: Iterable[Item], how: CopiedFolder) -> Overlaid:
+        """Write a tree over the host folder that a volume stands for; raise as :meth:`write`."""
+        await self._engine.connect()
+        async with self._copier({self._volumes.name_of(key): Mount("bind", path)}, writes=True) as writer:
+            work = partial(writer.overlay, 0, items, replaces=how.replaces, deletes=how.deletes)
+            try:
+                return await in_thread(work, writer.abort)
+            except OwnerError as owner:
+                raise _without_owner(path, owner) from None
+            except OSError as failure:
+                raise unwritable(path, failure) from failure
 
     async def write(self, trees: Mapping[Key, Incoming]) -> dict[Key, Copied]:
         """Write each tree into a new volume beside the current one, all or none.
