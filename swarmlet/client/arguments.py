@@ -73,7 +73,9 @@ _RULES: Final[dict[str, _Rule]] = {
         ("check", "ended", "follow", "in_place", "prune", "pull", "spread", "together", "wait"),
         (_of(bool, int), "True or False"),
     ),
-    **dict.fromkeys(("build", "no_adopt", "privileged", "use_shared"), (_of(bool, int), "True or False")),
+    **dict.fromkeys(
+        ("build", "no_adopt", "no_backup", "privileged", "use_shared"), (_of(bool, int), "True or False")
+    ),
     **dict.fromkeys(("access", "context", "every", "name", "namespace", "timezone"), (_of(str), "a string")),
     **dict.fromkeys(("app", "folder", "node", "project_name", "to"), (_of(str), "a string")),
     **dict.fromkeys(("dry_run", "replace", "volumes"), (_of(bool, int), "True or False")),
@@ -108,7 +110,8 @@ _RULES: Final[dict[str, _Rule]] = {
 #: The keywords that ``**options`` stands for. The loader checks those of ``**fields``.
 _OPTIONS: Final = (
     "prune", "without", "namespace", "together", "spread", "pull", "every", "timezone", "environment",
-    "in_place", "overwrite", "privileged", "build", "use_shared", "no_copy", "no_adopt", "project_name",
+    "in_place", "overwrite", "privileged", "build", "use_shared", "no_copy", "no_adopt", "no_backup",
+    "project_name",
 )  # fmt: skip
 
 

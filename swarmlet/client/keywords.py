@@ -104,6 +104,7 @@ class DeployKeywords(TypedDict, total=False):
     in_place: bool
     namespace: str | None
     no_adopt: bool
+    no_backup: bool
     no_copy: Sequence[str]
     overwrite: Sequence[str]
     privileged: bool

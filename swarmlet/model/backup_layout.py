@@ -28,14 +28,15 @@ KEEP: Final = ".keep"
 class Origin(msgspec.Struct, frozen=True, omit_defaults=True):
     """The app of a backup, and the id of its cluster. The name of the file tells neither for certain.
 
-    Backups of 0.4.0 have no origin.
+    Backups of 0.4.0 have no origin. Those that are made ``before_deploy`` expire apart from the others.
     """
 
     app: str = ""
     cluster: str = ""
+    before_deploy: bool = False
 
     def may_be(self, other: Origin) -> bool:
-        """Return whether two origins differ in nothing that both know."""
+        """Return whether two origins can be of one app."""
         pairs = (self.app, other.app), (self.cluster, other.cluster)
         return all(one == two or not (one and two) for one, two in pairs)
 

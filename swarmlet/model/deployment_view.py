@@ -86,12 +86,17 @@ class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
 
 
 class DeploymentView(View, frozen=True, kw_only=True):
-    """The changes that a deployment made, or would make (``dry_run``), and what will not work in it."""
+    """The changes that a deployment made, or would make (``dry_run``), and what will not work in it.
+
+    With ``transfer``, the app is backed up first, and the changes are only planned. The transfer with that id
+    makes them, and has them when it ends.
+    """
 
     app: str
     items: tuple[ChangeView, ...]
     dry_run: bool = False
     warnings: tuple[WarningText, ...] = ()
+    transfer: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class Arriving(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

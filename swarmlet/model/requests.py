@@ -213,6 +213,9 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     ``source`` is the project with the files. If the app is only ``named_by_folder``, the request is refused
     while the app of that name comes from another project.
+
+    An app with a backup folder is backed up before a job or a new image touches its data, unless
+    ``no_backup``.
     """
 
     workloads: Annotated[tuple[SubmitRequest, ...], limits(max_length=MOST_WORKLOADS)]
@@ -240,6 +243,7 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     copies: Annotated[tuple[FolderCopy, ...], limits(max_length=200)] | UnsetType = UNSET
     source: AppSource | UnsetType = UNSET
     named_by_folder: bool | UnsetType = UNSET
+    no_backup: Annotated[bool, limits(flag="--no-backup")] | UnsetType = UNSET
 
 
 class ScaleRequest(msgspec.Struct, frozen=True, kw_only=True):

@@ -756,6 +756,7 @@ class BackupPolicy(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         folder: The folder for the archives, by the name under which a node lends it.
         node: The name of that node, where several lend the folder.
         keep: How many archives stay.
+        before_deploy: Whether a backup is made before a job or a new image touches the data.
         include: Host folders that the backups have, whatever their size and their other users.
         exclude: Host folders that they leave out.
     """
@@ -766,5 +767,6 @@ class BackupPolicy(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     folder: Called = ""
     node: Annotated[str, limits(max_length=63)] = ""
     keep: Annotated[int, limits(ge=1, le=1000)] = 7
+    before_deploy: bool = True
     include: Annotated[tuple[Annotated[str, limits(max_length=1024)], ...], limits(max_length=64)] = ()
     exclude: Annotated[tuple[Annotated[str, limits(max_length=1024)], ...], limits(max_length=64)] = ()

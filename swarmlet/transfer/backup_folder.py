@@ -88,9 +88,9 @@ def _read_origin(path: str, *_stamp: int) -> Origin:
 
 
 def name_new_backup(folder: str, label: Label) -> str:
-    """Return the name for a new backup. It has a later second, if another app's backup has the usual one."""
+    """Return the name for a new backup. It has a later second, if one of another origin has the usual one."""
     names = (file_name(label.name, made_ms) for made_ms in itertools.count(label.made_ms, 1000))
-    return next(name for name in names if read_origin(folder, name).may_be(label.origin))
+    return next(name for name in names if read_origin(folder, name) in {NO_ORIGIN, label.origin})
 
 
 def _find(folder: str, name: str, cluster: str) -> str:
@@ -151,7 +151,8 @@ def prune(
     if earlier and backed_up is not None:
         continued = _volumes_in(folder, newest).intersection(backed_up)
         protected = _protect(folder, earlier[0]) if _volumes_in(folder, earlier[0]) - continued else ""
-    counted = [name for name in earlier if not os.path.lexists(f"{folder}/{name}{KEEP}")]
+    alike = (name for name in earlier if read_origin(folder, name).before_deploy is origin.before_deploy)
+    counted = [name for name in alike if not os.path.lexists(f"{folder}/{name}{KEEP}")]
     left, wanted = counted[:] if 0 < keep <= len(counted) else [], keep - 1
     while left and wanted:
         wanted -= (is_whole or partial(_is_complete, folder))(left.pop(0))

@@ -309,3 +309,44 @@ def test_a_damaged_backup_does_not_push_out_a_whole_one() -> None:
             assert number != 2 or first.exists()
         assert len(list_backups(world)) == 2
         assert not damaged.exists()
+
+
+# ---- backups before a deployment
+
+NIGHTLY = {"x-backup": {"schedule": "0 0 1 1 *", "folder": "backups", "keep": 1}}
+
+
+def test_data_is_backed_up_before_a_job_or_a_new_image_touches_it() -> None:
+    with open_world() as world:
+        services = {"db": service("pg:1", "data:/data"), "web": service("web:1")}
+        deploy(world, services, **NIGHTLY)
+        find(world, "pg:1").append("data", "wrote orders")
+        world.run_well("backup", "shop", "--folder", "backups", "--keep", "1")
+        deploy(world, services := services | {"web": service("web:2")}, **NIGHTLY)
+        deploy(world, services | {"db": service("pg:2", "data:/data")}, "--no-backup", **NIGHTLY)
+        (regular,) = list_backups(world)
+        for number in range(3, 7):
+            output = deploy(
+                world, services := services | {"db": service(f"pg:{number}", "data:/data")}, **NIGHTLY
+            )
+        assert (len(list_backups(world)), regular.exists()) == (4, True)
+        find(world, "pg:6").append("data", "wrote damage")
+        world.run_well(*output.partition("this state back:  stratoswarm ")[2].splitlines()[0].split())
+        assert find(world, "pg:5").read("data", "wrote") == ("orders",)
+
+        services["db"] = service("pg:5", "data:/data")
+        services["web"]["depends_on"] = {"migrate": {"condition": "service_completed_successfully"}}
+        services["migrate"] = service("migrate-job:1", restart="no")
+        assert "will first be backed up" in deploy(world, services, "--dry-run", **NIGHTLY)
+        never = {"x-backup": NIGHTLY["x-backup"] | {"before_deploy": False}}
+        assert "backed up" not in deploy(world, services, **never)
+
+
+def test_nothing_is_deployed_if_the_backup_before_fails() -> None:
+    with open_world() as world:
+        deploy(world, {"db": service("pg:1", "data:/data")}, **NIGHTLY)
+        world.wait_for(world.nodes["nas"].cut_power())
+        world.sleep(120)
+        write_file(world, {"db": service("pg:2", "data:/data")}, **NIGHTLY)
+        assert "--no-backup" in refused(world, "deploy", "--no-adopt")
+        assert list_images(world) == ["pg:1"]

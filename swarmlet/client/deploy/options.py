@@ -35,6 +35,7 @@ class DeployOptions(NamedTuple):
         no_copy: The paths of those folders that get no copy.
         project_name: The app of a Compose file, whatever the file and its variables say.
         no_adopt: Deploy without the data that Docker Compose has for the project on this machine.
+        no_backup: Do not back up the app before a job or a new image touches its data.
         environment: The variables of a Compose project; ``None`` for those of this process.
     """
 
@@ -60,6 +61,7 @@ class DeployOptions(NamedTuple):
     no_copy: Sequence[str] = ()
     project_name: str | None = None
     no_adopt: bool = False
+    no_backup: bool = False
 
 
 def checked(options: DeployOptions) -> DeployOptions:

@@ -111,7 +111,10 @@ def plan(
         from swarmlet.client.deploy import shared_folders  # noqa: PLC0415 - once for each application
 
         request = shared_folders.with_copies(request, bundle.shared_later, options.no_copy, reporter)
-    request, adoption = replace(request, privileged=options.privileged or UNSET), None
+    request, adoption = (
+        replace(request, privileged=options.privileged or UNSET, no_backup=options.no_backup or UNSET),
+        None,
+    )
     if warning := image_fetch.other_night(request, options):
         reporter.warn(Harmless.DETAIL.note(warning))
     if node is not None:
@@ -191,9 +194,22 @@ def _deploy_file(plan: Plan, follow: Follow | None, *, dry_run: bool) -> Deploym
 
         return shared_folders.apply(plan.api, request, plan.reporter)
     if plan.adoption is None or dry_run:
-        return plan.api.deployments.apply(request)
+        return _after_backup(plan, plan.api.deployments.apply(request))
     changes = plan.adoption.run(request, follow or partial(until_running, plan))
     return DeploymentView(app=request.app, items=tuple(changes), dry_run=False)
+
+
+def _after_backup(plan: Plan, view: DeploymentView) -> DeploymentView:
+    """Return the changes of a deployment once they are made; a backup may come first."""
+    if not view.transfer:
+        return view
+    from swarmlet.client import transfers  # noqa: PLC0415 - for apps with backups alone
+    from swarmlet.model.backups import TransferView  # noqa: PLC0415 - as above
+
+    job = TransferView(
+        id=view.transfer, name=f"the deployment of {view.app}", stage="backing up", can_cancel=True
+    )
+    return replace(view, items=transfers.follow(plan.api, plan.reporter, job).changes, transfer=UNSET)
 
 
 def until_running(plan: Plan, changes: Iterable[ChangeView]) -> Exit:

@@ -32,7 +32,7 @@ from swarmlet.model.warning_classes import Harmless
 _MOST_PROBLEMS: Final = 50
 _SWITCHES: Final = (
     "dry_run", "prune", "detach", "pull", "adopt", "replace", "together", "spread", "in_place", "privileged",
-    "build", "use_shared", "no_adopt",
+    "build", "use_shared", "no_adopt", "no_backup",
 )  # fmt: skip
 
 

@@ -113,6 +113,7 @@ class Instance(msgspec.Struct, frozen=True):
         abandoned: The jobs whose latest run belongs to a deployment that was taken back.
         volumes: For each volume of the whole app, the name on nodes under which it is stored. It stays when
             the service that had this name is renamed or removed.
+        keeps_schedule: Whether its backup schedule was set by itself, so that a file without one leaves it.
     """
 
     instance_id: InstanceId
@@ -124,6 +125,7 @@ class Instance(msgspec.Struct, frozen=True):
     done: dict[str, str] = {}
     abandoned: tuple[str, ...] = ()
     volumes: dict[str, str] = {}
+    keeps_schedule: bool = False
 
 
 class Purpose(enum.StrEnum):
@@ -148,6 +150,7 @@ class Aim(msgspec.Struct, frozen=True, omit_defaults=True):
         trial: The deployment that has failed.
         failure: Why it has.
         volumes: The volumes of the whole app that are new, as the instance records them.
+        keeps_schedule: The new value of that field of the instance.
     """
 
     purpose: Purpose = Purpose.DEPLOY
@@ -159,3 +162,4 @@ class Aim(msgspec.Struct, frozen=True, omit_defaults=True):
     trial: Trial | None = None
     failure: str = ""
     volumes: dict[str, str] = {}
+    keeps_schedule: bool | None = None

@@ -65,7 +65,7 @@ def start_job(
     context: Context,
     name: str,
     workloads: Iterable[str],
-    work: Callable[[Job], Awaitable[None]],
+    work: Callable[[Job], Awaitable[object]],
     *,
     can_cancel: bool = False,
 ) -> TransferList:

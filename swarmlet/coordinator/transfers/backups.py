@@ -8,6 +8,8 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.lost_volumes import loss_of
@@ -272,7 +274,14 @@ def lender_of(
     return lenders[0]
 
 
-async def back_up(steps: Steps, application: Application, request: BackupRequest, job: Job) -> None:
+async def back_up(
+    steps: Steps,
+    application: Application,
+    request: BackupRequest,
+    job: Job,
+    *,
+    is_before_deploy: bool = False,
+) -> Written:
     """Write a backup into a lent folder.
 
     Raises:
@@ -286,6 +295,7 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
         0 if without_command(cluster, application) else request.keep,
         make_origin(cluster, application.title),
     )
+    origin = replace(origin, before_deploy=is_before_deploy)
     archive = ArchiveTarget(
         application.name, request.folder, tuple(sources), made_ms, keep, backed_up, origin
     )
@@ -308,6 +318,7 @@ async def back_up(steps: Steps, application: Application, request: BackupRequest
         )
     deleted = f"; deleted {few(written.deleted, 3)}" if written.deleted else ""
     job.report(f"wrote {written.path} on {lender.name} ({amount(written.size)}, verified){deleted}")
+    return written
 
 
 async def copy_to_lender(

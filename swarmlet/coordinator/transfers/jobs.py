@@ -115,7 +115,7 @@ class Jobs:
         key: str,
         name: str,
         workloads: Iterable[str],
-        work: Callable[[Job], Awaitable[None]],
+        work: Callable[[Job], Awaitable[object]],
         *,
         can_cancel: bool = False,
     ) -> Job:
@@ -162,7 +162,7 @@ class Jobs:
             task.cancel()
 
 
-async def _run(job: Job, work: Callable[[Job], Awaitable[None]]) -> None:
+async def _run(job: Job, work: Callable[[Job], Awaitable[object]]) -> None:
     failure = None
     try:
         await work(job)

@@ -112,6 +112,11 @@ def add_deploy(parser: Parser) -> None:
         help="move a project from Docker Compose on this machine into the cluster, with its data",
     )
     parser.add_argument(
+        "--no-backup",
+        action="store_true",
+        help="do not back up the app before a job or a new image touches its data",
+    )
+    parser.add_argument(
         "--no-adopt",
         action="store_true",
         help="deploy without the data that Docker Compose has for this project on this machine",

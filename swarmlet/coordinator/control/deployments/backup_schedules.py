@@ -7,7 +7,10 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.definitions import PullSchedule, with_pull_schedule
+from swarmlet.coordinator.apps.records import Aim
 from swarmlet.coordinator.control.deployments.differences import Difference
+from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.store.work_commands import Adjust
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.records import WorkloadRecord
@@ -46,6 +49,20 @@ def unified(request: DeployRequest, rows: Iterable[WorkloadRecord]) -> DeployReq
         with_schedule_of(one, current) if current and _has_schedule(one) else one for one in request.workloads
     )
     return replace(request, workloads=tuple(workloads))
+
+
+def keep_own(cluster: ClusterState, request: DeployRequest, aim: Aim) -> tuple[DeployRequest, Aim]:
+    """Return a user's request with a schedule that was set by itself, until a file brings another one."""
+    instance = cluster.apps.instances.get(cluster.apps.find_instance(request.app))
+    if instance is None or not instance.keeps_schedule:
+        return request, aim
+    rows = sorted(list_members(cluster, instance.instance_id), key=lambda row: row.stopping)
+    if (current := next((row.spec for row in rows if _has_schedule(row.spec)), None)) is None:
+        return request, replace(aim, keeps_schedule=False)
+    if scheduled := next(filter(_has_schedule, request.workloads), None):
+        is_same = with_schedule_of(scheduled, current) == scheduled
+        return request, aim if is_same else replace(aim, keeps_schedule=False)
+    return replace(request, workloads=tuple(with_schedule_of(one, current) for one in request.workloads)), aim
 
 
 def _has_schedule(workload: WorkloadFields) -> bool:

@@ -154,6 +154,11 @@ async def planned(
         occasion: Why it is deployed.
     """
     ids, cluster = [secrets.token_hex(8) for _ in request.workloads], context.services.cluster
+    request, aim = (
+        (request, occasion.aim)
+        if occasion != _BY_USER
+        else backup_schedules.keep_own(cluster, request, occasion.aim)
+    )
     requested = _specs(request, ids)
     refuse_privileged(context, (), request.app)  # also if it only prunes
     time_zones.refuse_unknown(requested)
@@ -194,7 +199,7 @@ async def planned(
         await refuse_missing(context, [diff.spec for diff in diffs if diff.change in NEW])
     by_name = {diff.spec.name: workload_id for diff, workload_id in zip(diffs, ids, strict=False)}
     released = domain_claims.released(cluster, request)
-    aim = replace(occasion.aim, undone=tuple(sorted(jobs.undone)), volumes={**layout.volumes})
+    aim = replace(aim, undone=tuple(sorted(jobs.undone)), volumes={**layout.volumes})
     return Plan(
         request,
         diffs,

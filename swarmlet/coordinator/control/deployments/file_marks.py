@@ -36,7 +36,14 @@ def mark_of(spec: WorkloadSpec) -> str:
     It stays the same when the workload is scaled, started again, or gets new images or secrets.
     """
     (asked,) = deployment_of([spec]).workloads
-    asked = replace(asked, replicas=1, privileges=msgspec.UNSET, constraints=without_pins(spec.constraints))
+    volumes = tuple(replace(one, of=spec.own_name) if one.of == spec.name else one for one in spec.volumes)
+    asked = replace(
+        asked,
+        replicas=1,
+        privileges=msgspec.UNSET,
+        constraints=without_pins(spec.constraints),
+        volumes=volumes,
+    )
     parts = _plain(asked), sorted(spec.constraints)
     return ".".join(sha256_hex(msgspec.json.encode(part, order="sorted"))[:12] for part in parts)
 

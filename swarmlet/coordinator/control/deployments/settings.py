@@ -7,6 +7,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.records import Aim
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.differences import Difference, changed_fields
@@ -20,16 +21,16 @@ from swarmlet.model.workload import with_domains_of, with_schedule_of
 
 async def domains(context: Context, request: DeployRequest) -> DeploymentView:
     """Give the deployed workloads the domains that a request has for them; nothing restarts."""
-    return await _deploy(context, request, with_domains_of)
+    return await _deploy(context, request, with_domains_of, Aim())
 
 
 async def schedule(context: Context, request: DeployRequest) -> DeploymentView:
     """Give the deployed workloads the backup schedule that a request has for them; nothing restarts."""
-    return await _deploy(context, request, with_schedule_of)
+    return await _deploy(context, request, with_schedule_of, Aim(keeps_schedule=True))
 
 
 async def _deploy(
-    context: Context, request: DeployRequest, merge: Callable[[Any, Any], Any]
+    context: Context, request: DeployRequest, merge: Callable[[Any, Any], Any], aim: Aim
 ) -> DeploymentView:
     cluster, given = context.services.cluster, {one.name: one for one in request.workloads}
     rows = deployed(cluster, request)
@@ -38,7 +39,10 @@ async def _deploy(
     stored = stored_request(cluster, [*rows.values()], rows.keys())
     workloads = tuple(merge(one, given.get(one.name, one)) for one in stored.workloads)
     # The plan checks the new settings. It may also have newer images and secrets, which are left out.
-    plan = await deploy.planned(context, replace(stored, workloads=workloads, dry_run=True))
+    occasion = Occasion(aim, stored={})
+    plan = await deploy.planned(
+        context, replace(stored, workloads=workloads, dry_run=True), occasion=occasion
+    )
     diffs = []
     for planned in (diff.spec for diff in plan.diffs if diff.spec.own_name in rows):
         row = rows[planned.own_name]
@@ -50,6 +54,6 @@ async def _deploy(
         change = Change.UNCHANGED if after == before else Change.ADJUST
         diffs.append(Difference(change, after, row, ", ".join(changed_fields(before, after))))
     request = replace(plan.request, dry_run=request.dry_run)
-    plan = Plan(request, diffs, plan.ids, plan.found, plan.warnings, occasion=Occasion(stored={}))
+    plan = Plan(request, diffs, plan.ids, plan.found, plan.warnings, occasion=occasion)
     await deploy.enact(context, plan)
     return await deploy.view_of(context, plan)

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context, Services
+from swarmlet.coordinator.control.deployments.backups_before import back_up_first
 from swarmlet.coordinator.control.deployments.dependents import with_dependents
 from swarmlet.coordinator.control.deployments.deploy import enact
 from swarmlet.coordinator.control.deployments.differences import differences
@@ -148,7 +149,9 @@ class PullLoop:
             found = [outcome.finding for outcome in outcomes if outcome.finding]
             ids = {diff.spec.name: secrets.token_hex(8) for diff in diffs}
             request = DeployRequest(workloads=(), app=app)
-            await enact(context, Plan(request, diffs, ids, found, inherited=frozenset(jobs.inherited)))
+            plan = Plan(request, diffs, ids, found, inherited=frozenset(jobs.inherited))
+            await back_up_first(context, plan)
+            await enact(context, plan)
 
     def _report(self, row: WorkloadRecord, trouble: str) -> None:
         """Add a failed pull to the events, unless it repeats the failure of the same time of the schedule."""

@@ -100,18 +100,20 @@ async function fetchImages(request, secrets, warnings, tell) {
   return found;
 }
 
-/** Deploys a request that copies volumes into host folders first; returns what a plain deployment answers. @param {DeployRequest} request @param {Tell} tell */
-async function withCopies(request, tell) {
-  let [job] = (await ask("POST", "/v1/deployments/copies", request)).items;
+/** Deploys a request, and waits for the copy or the backup that may come first. @param {DeployRequest} request @param {Tell} tell */
+async function apply(request, tell) {
+  const answer = await ask("POST", `/v1/deployments${request.copies ? "/copies" : ""}`, request);
+  if (!request.copies && !answer.transfer) return answer;
+  let job = request.copies ? answer.items[0] : { id: answer.transfer, stage: "backing up" };
   while (job && !job.ended) {
     tell(`${job.stage} ...`);
     await new Promise((resolve) => { setTimeout(resolve, COPY_MS); });
     const { id } = job;
     job = (await ask("GET", "/v1/transfers")).items.find((/** @type {{ id: string }} */ one) => one.id === id);
   }
-  if (!job) throw new Refusal({ what: "The coordinator restarted during the copy", next: "Check the file again" });
-  if (job.code) throw new Refusal({ code: job.code, what: job.stage, unchanged: "The app keeps using its volumes", next: job.fields.hint });
-  return { app: request.app, items: job.changes, warnings: [...job.notes, ...job.warnings] };
+  if (!job) throw new Refusal({ what: "The coordinator restarted before the deployment", next: "Check the file again" });
+  if (job.code) throw new Refusal({ code: job.code, what: job.stage, unchanged: request.copies ? "The app keeps using its volumes" : "Nothing was deployed", next: job.fields.hint });
+  return { app: request.app, items: job.changes, warnings: [], remarks: [...job.notes, ...job.warnings] };
 }
 
 /**
@@ -131,10 +133,10 @@ export async function deploy(checked, tell, mayKeep) {
   for (const [name, value] of Object.entries(secrets)) await setSecret(name, value);
   const done = await eachPart(checked, async (part) => {
     const deployment = { ...part.deployment, found: images.get(part.deployment) };
-    /** @type {Plan} */
+    /** @type {Plan & { remarks?: string[] }} */
     const answer = await (part.objects ? ask("POST", `/v1/namespaces/${deployment.app}/objects`, { ...part, deployment })
-      : deployment.copies ? withCopies(deployment, tell) : ask("POST", "/v1/deployments", deployment));
-    if (deployment.copies) warnings.push(...answer.warnings);
+      : apply(deployment, tell));
+    warnings.push(...answer.remarks || []);
     const own = answer.items.filter(({ change }) => !["gone", "remove"].includes(change)).slice(0, deployment.app ? 1 : undefined);
     for (const { workload_id: id } of mayKeep ? own : []) warnings.push(...await saveFile(id, { ...checked.given, text: checked.compose || checked.given.text }));
     return answer;

@@ -76,14 +76,14 @@ export function useFileChange(app) {
     if (file.read_only) throw new Refusal({ what: file.read_only, next });
     const { text, request } = file.text ? await edited(app, file, edit) : { text: "", request: withoutFile(app, edit) };
     const path = `/v1/deployments/${"backup" in edit ? "schedule" : "domains"}`;
-    setChecked({ path, request, plan: await ask("POST", path, { ...request, dry_run: true }), file: { ...file, text } });
+    setChecked({ path, request, isKept: Boolean(/** @type {any} */ (edit).backup), plan: await ask("POST", path, { ...request, dry_run: true }), file: { ...file, text } });
   });
   const save = async () => {
     const { text, variables, project, note, source } = checked.file;
     await ask("POST", checked.path, checked.request);
     const unsaved = !text ? [`${app.name} has no saved file. If you deploy one later, it needs this change too.`]
       : await saveFile(app.workloads[0].workload_id, { text, variables, project: project || undefined, partly: Boolean(note) });
-    setWarnings([...unsaved, ...(source === "command" ? ["Copy this change from the File tab into your own file. Otherwise your next  stratoswarm deploy  will undo it."] : [])]);
+    setWarnings([...unsaved, ...(source === "command" && !checked.isKept ? ["Copy this change from the File tab into your own file. Otherwise your next  stratoswarm deploy  will undo it."] : [])]);
     setChecked(null);
   };
   const apply = () => task.run("Saving ...", () => beforeReading(save()));

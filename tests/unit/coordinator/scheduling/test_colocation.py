@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.deployments.applications import in_application, seat_for
+from swarmlet.coordinator.control.deployments.applications import lay_out, seat_for
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.pending_reasons import prospect_of
 from swarmlet.coordinator.scheduling.planner import Plan, plan
@@ -24,6 +24,7 @@ from swarmlet.coordinator.views.workloads import current_status
 from swarmlet.errors import SwarmletError
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.records import WorkloadRecord
+from swarmlet.model.requests import DeployRequest
 from swarmlet.model.rollout import Moved
 from swarmlet.model.spec import Condition, Together, Volume
 from swarmlet.model.states import AssignmentState
@@ -240,7 +241,8 @@ def test_earlier_data_on_several_nodes_keeps_an_application_as_it_was() -> None:
     made = cluster([host("a"), host("b")], rows, [
         assignment("web", node_uid="uid-a"), assignment("db", node_uid="uid-b"),
     ])  # fmt: skip
-    assert not any(spec.together for spec in in_application(made, "shop", [row.spec for row in rows]))
+    layout = lay_out(made, DeployRequest(app="shop", workloads=()), [row.spec for row in rows])
+    assert not any(spec.together for spec in layout.specs)
 
 
 def test_it_is_not_pulled_apart_by_a_move() -> None:

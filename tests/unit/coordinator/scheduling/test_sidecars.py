@@ -5,13 +5,14 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from swarmlet.coordinator.control.deployments.applications import in_application
+from swarmlet.coordinator.control.deployments.applications import lay_out
 from swarmlet.coordinator.scheduling.planner import plan
 from swarmlet.coordinator.scheduling.replica_steps import PlanContext
 from swarmlet.coordinator.scheduling.sidecars import follows_update
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.errors import SwarmletError
+from swarmlet.model.requests import DeployRequest
 from swarmlet.model.rollout import Phase, Rollout
 from swarmlet.model.spec import Condition, Together, Volume
 from swarmlet.model.states import AssignmentState
@@ -96,10 +97,12 @@ def test_a_pod_waits_as_a_whole_for_an_outdated_agent() -> None:
 
 
 def test_a_deployed_sidecar_has_as_many_replicas_as_its_main_workload() -> None:
-    specs = in_application(cluster(), "shop", [replace(WEB.spec, replicas=5), SIDE.spec])
+    specs = lay_out(
+        cluster(), DeployRequest(app="shop", workloads=()), [replace(WEB.spec, replicas=5), SIDE.spec]
+    ).specs
     assert [spec.replicas for spec in specs] == [5, 5]
     with pytest.raises(SwarmletError, match="no such main workload"):
-        in_application(cluster(), "shop", [SIDE.spec])
+        lay_out(cluster(), DeployRequest(app="shop", workloads=()), [SIDE.spec])
 
 
 def test_a_shared_volume_is_that_of_the_same_replica_only_on_request() -> None:
