@@ -60,7 +60,7 @@ class Exposure(msgspec.Struct, frozen=True, gc=False, kw_only=True):
 class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     """One workload of a deployment: its changes, and the nodes of its replicas.
 
-    ``detail`` names the differences. ``order`` says which copy goes first in an update. ``nodes`` counts new
+    ``detail`` names the differences. ``order`` says what goes first: a copy, or a job. ``nodes`` counts new
     replicas by node, as far as they have one; ``reason`` says why others wait. In a dry run ``unserved`` has
     the published ports that the coordinator could not open now, with the reasons, and ``domains`` has the
     addresses of the workload's domains, each with why the proxy would not serve it now. ``left_volumes``

@@ -165,7 +165,7 @@ class SecretRequest(msgspec.Struct, frozen=True, kw_only=True):
 class Placing(enum.StrEnum):
     """What becomes of the services of a Compose file that no node can run together."""
 
-    FITTING = "fitting"  # they are spread over nodes, with a warning
+    FITTING = "fitting"  # they are spread over nodes, with a warning, unless they have a start order
     TOGETHER = "together"  # they are refused
 
 

@@ -67,7 +67,6 @@ class Tolerated(Unasked):
     PARTIAL_BACKUP = "a backup lacks something, or a schedule makes none"
     INEXACT_RESTORE = "a restore or copy lacks something, or changes more than the app's volumes"
     OTHER_IMAGE = "a workload runs another image than its name means"
-    NO_ORDER = "services that are spread over nodes start without their order"
     PYTHON_PACKAGES = "nodes get other packages or files than the client has"
     PYTHON_STATE = "a function sees other state on a node than in the client"
 

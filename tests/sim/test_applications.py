@@ -41,7 +41,7 @@ from swarmlet.model.membership import Availability
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Condition, HealthCheck, ImageHealth, Mode, Port, Together, Volume
-from swarmlet.model.update_policy import UpdatePolicy
+from swarmlet.model.update_policy import Order, UpdatePolicy
 from swarmlet.model.workload import Kind, RestartPolicy, WorkloadSpec
 from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.persistence.journal import Journal, JournalState
@@ -63,6 +63,7 @@ class Part(NamedTuple):
     after: dict[str, Condition] = {}  # noqa: RUF012 - never changed
     restart_with: tuple[str, ...] = ()
     has_data: bool = False
+    order: Order = Order.AUTO
 
 
 class Program(FakeRun):
@@ -142,11 +143,13 @@ class Application:
                 self.broken.append(f"{self.clock.now:.1f}: {run.name}:{run.tag} began before {name}")
 
     def judge_signal(self, run: Program) -> None:
+        if run.part.order is Order.START_FIRST:  # its old copy outlasts those of its dependencies
+            return
         for other in self._earlier if run in self._earlier else ():
             if other.name in run.part.after and other.is_signalled and not other.fault:
                 self.broken.append(f"{self.clock.now:.1f}: {other.name} was stopped before {run.name}")
         for other in self.running():
-            if run.name in other.part.after and other.is_signalled:
+            if run.name in other.part.after and other.is_signalled and other.part.order is Order.AUTO:
                 self.broken.append(f"{self.clock.now:.1f}: {run.name} was stopped while {other.name} ended")
 
     def running(self) -> list[Program]:
@@ -200,7 +203,7 @@ class Application:
             ports=(Port(80),),
             health=CHECK if part.kind == "file" else None,
             volumes=(Volume("data", "/data"),) * part.has_data,
-            update=UpdatePolicy(deadline_s=120),
+            update=UpdatePolicy(order=part.order, deadline_s=120),
             together=Together(
                 (name,), part.after, restart_with=part.restart_with, image_health=ImageHealth()
             ),
@@ -314,6 +317,8 @@ def lives(draw):
             if draw(st.booleans()) or (part.kind == "task" and number == len(kinds))
         }
         parts[f"p{number}"] = Part(kind, after, tuple(name for name in after if draw(st.booleans())))
+    last = f"p{len(kinds)}"
+    parts[last] = parts[last]._replace(order=draw(st.sampled_from([Order.AUTO, Order.START_FIRST])))
     faults = [
         (name, fault)
         for name, part in parts.items()
@@ -413,6 +418,17 @@ def test_a_missing_image_stops_nothing_and_runs_no_task() -> None:
         assert app.programs == before
 
     live(SHOP, story)
+
+
+@pytest.mark.parametrize("name", ["web", "worker"])
+def test_a_missing_image_runs_no_early_job(name) -> None:
+    async def story(app: Application) -> None:
+        await app.update(())
+        before = list(app.programs)
+        await app.fail(["schema", "web", "worker"], name, "missing")
+        assert app.programs == before
+
+    live(SHOP | {"web": SHOP["web"]._replace(order=Order.START_FIRST)}, story)
 
 
 def test_an_update_restarts_those_that_ask_for_it_and_a_new_start_runs_the_tasks() -> None:

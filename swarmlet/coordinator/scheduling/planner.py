@@ -29,7 +29,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from functools import cache, partial
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -199,7 +198,7 @@ class _Planner:
         self._applications = Applications(cluster, self.pool)
         self._shared = SharedVolumes(cluster)
         self._successors = Successors(cluster, self.pool, self._applications, context)
-        self._dependencies = cache(partial(Dependencies, cluster))
+        self._dependencies = self._successors.dependencies
         self._reverts: dict[str, Deploy | None] = {}
         #: Number of replicas and groups of nodes judged so far.
         self.judged = 0
@@ -264,9 +263,10 @@ class _Planner:
         return self._reverts[key] is not None
 
     def _is_withheld(self, workload: WorkloadRecord) -> bool:
-        return application_order.may_be_withheld(self._cluster, workload) and bool(
-            application_order.why_withheld(self._dependencies(workload.instance), workload)
-        )
+        if not application_order.may_be_withheld(self._cluster, workload):
+            return False
+        why = application_order.why_withheld(self._dependencies(workload.instance), workload)
+        return bool(why) or self._successors.awaits_images(workload)
 
     def _place_elsewhere(self, workload: WorkloadRecord) -> None:
         """Place the replicas whose nodes lack their command on other nodes, as far as some are left."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
 from typing import Any
 
 from swarmlet.coordinator.feasibility.facts import Demand, Usage, demand_of
@@ -19,9 +19,15 @@ from swarmlet.coordinator.scheduling.daemons import unwanted
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.replica_steps import ImageKey, PlanContext
 from swarmlet.coordinator.scheduling.sidecars import follows_update, latest_sidecars
-from swarmlet.coordinator.scheduling.updates.application_order import is_untouched
+from swarmlet.coordinator.scheduling.updates.application_order import (
+    find_early_job,
+    is_untouched,
+    list_early_jobs,
+    list_held,
+)
 from swarmlet.coordinator.scheduling.updates.local_needs import find_needs
-from swarmlet.coordinator.scheduling.updates.replica_evaluation import Now, Successor
+from swarmlet.coordinator.scheduling.updates.replica_evaluation import EarlyJob, Now, Successor
+from swarmlet.coordinator.scheduling.updates.rollout import ON_TRIAL
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
@@ -44,6 +50,9 @@ class Successors:
         self.pool = pool
         self.applications = applications
         self.context = context
+        #: Returns the dependencies within an instance.
+        self.dependencies = cache(partial(Dependencies, cluster))
+        self._early_jobs = cache(lambda instance: list_early_jobs(self.dependencies(instance)))
         #: The images that nodes should fetch.
         self.fetch: list[ImageKey] = []
         #: The usage that is added to a node beyond that of its assignments, by workload and replica.
@@ -70,7 +79,26 @@ class Successors:
             listening=cluster.listening,
             silent_ms=self.context.silent_ms,
             needs_on=partial(find_needs, cluster, workload, self.context.now_ms) if spec.after else None,
+            early_job=self._find_early_job(workload),
         )
+
+    def _find_early_job(self, workload: WorkloadRecord) -> EarlyJob | None:
+        if not workload.spec.together or workload.rollout.phase not in ON_TRIAL:
+            return None
+        jobs = self._early_jobs(workload.instance)
+        return find_early_job(self.dependencies(workload.instance), workload, jobs) if jobs else None
+
+    def awaits_images(self, job: WorkloadRecord) -> bool:
+        """Return whether an early job waits for new images: no migration is run for a version without one."""
+        if all(early.workload_id != job.workload_id for early in self._early_jobs(job.instance)):
+            return False
+        successors = [
+            _Room(self, row).instead(record)
+            for row in list_held(self.dependencies(job.instance))
+            for record in self.cluster.latest(row.workload_id).values()
+            if record.version != row.version and is_live(record) and not record.stop
+        ]
+        return any(one.reason and one.obstacle is not Obstacle.NO_FIT for one in successors)
 
     def spec_of(self, record: AssignmentRecord) -> WorkloadSpec:
         """Return the specification that an assignment runs."""

@@ -18,19 +18,24 @@ from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_latest
 from swarmlet.coordinator.state.replicas import is_live
+from swarmlet.errors import Code, error
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.requests import Placing
 from swarmlet.model.spec import Mode
-from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import RestartPolicy, WorkloadSpec, stays_failed
 
 _NAMED: Final = 5
 
 
 def place_app(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], placing: Placing) -> Prepared:
-    """Return the workloads of a Compose file, spread over nodes if they may be and no node takes them all."""
+    """Return the workloads of a Compose file, spread over nodes if they may be and no node takes them all.
+
+    Raises:
+        SwarmletError: ``SWL-528``: only several nodes can run them, and some wait for others.
+    """
     placed, warnings = (
         [spec if spec.together else _restart_on_failure(spec) for spec in specs],
         list[WarningText](),
@@ -39,15 +44,31 @@ def place_app(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], pl
     if may_spread and (reason := _why_not_together(cluster, app, placed)):
         spread = [host_names.spread(_restart_on_failure(spec)) for spec in placed]
         if _all_fit(cluster, app, spread):
+            _refuse_lost_order(app, placed, reason)
             placed = spread
             warnings.append(
-                Tolerated.NO_ORDER.note(
-                    f"{app} is spread over several nodes, so  depends_on  is ignored and service names work"
-                    f" only for TCP. No single node can run the whole app: {reason}. To accept this and hide"
-                    " the warning, add  x-together: false  at the top of the file"
+                Harmless.FAILS_OPENLY.note(
+                    f"{app} is spread over several nodes, so service names work only for TCP. No single node"
+                    f" can run the whole app: {reason}. To accept this, add  x-together: false  at the top of"
+                    " the file"
                 )
             )
     return Prepared(placed, (*warnings, *_replica_warnings(cluster, placed)))
+
+
+def _refuse_lost_order(app: str, specs: Sequence[WorkloadSpec], reason: str) -> None:
+    """Refuse to spread services that wait for each other: only a node keeps that order."""
+    together = {spec.own_name: spec.together for spec in specs if spec.together}
+    if waits := [f"{name} for {other}" for name, place in together.items() for other in place.after]:
+        raise error(
+            Code.NO_NODE_FOR_APPLICATION,
+            app=app,
+            workloads=few([*together], _NAMED),
+            reasons=reason,
+            hint=f"on several nodes, services do not wait for their  depends_on  ({few(waits, _NAMED)}). Let"
+            " all services fit one node, or add  x-together: false  at the top of the file to start them in"
+            " any order",
+        )
 
 
 def _restart_on_failure(spec: WorkloadSpec) -> WorkloadSpec:

@@ -75,7 +75,7 @@ from swarmlet.coordinator.scheduling.colocation import AppPlacement
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
 from swarmlet.coordinator.scheduling.shared_volumes import rows_of, why_split
-from swarmlet.coordinator.scheduling.updates.rollout import starts_first
+from swarmlet.coordinator.scheduling.updates.application_order import describe_order
 from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -483,7 +483,7 @@ def _deployment_view(
     apart = map(Tolerated.OTHER_VOLUME.note, filter(None, (spread, split)))
     return DeploymentView(
         app=request.app,
-        items=tuple(_change_view(context, diff, ids, trial) for diff in diffs),
+        items=tuple(_change_view(context, diff, diffs, ids, trial) for diff in diffs),
         dry_run=request.dry_run,
         warnings=(*backups, *apart, *files, *(() if request.prune else others)),
     )
@@ -518,7 +518,9 @@ class Trial(NamedTuple):
     seat: AppPlacement | None
 
 
-def _change_view(context: Context, diff: Difference, ids: dict[str, str], trial: Trial | None) -> ChangeView:
+def _change_view(
+    context: Context, diff: Difference, diffs: Sequence[Difference], ids: dict[str, str], trial: Trial | None
+) -> ChangeView:
     """Return the change of one workload; with a ``trial``, also the nodes for its new replicas."""
     is_new = diff.change in {Change.CREATE, Change.REPLACE}
     workload_id = ids.get(diff.spec.name, "") if is_new else "" if diff.row is None else diff.row.workload_id
@@ -528,7 +530,6 @@ def _change_view(context: Context, diff: Difference, ids: dict[str, str], trial:
     places, reason = (
         ({}, "") if trial is None or not _starts_replicas(diff) else _places(context, diff, trial)
     )
-    order = "the new replica starts first" if starts_first(diff.spec) else "the old replica stops first"
     wait = (
         wait_of(diff.spec.update, context.services.clock.wall_ms()) if diff.change is Change.UPDATE else None
     )
@@ -538,7 +539,7 @@ def _change_view(context: Context, diff: Difference, ids: dict[str, str], trial:
         detail=diff.detail if wait is None else f"{diff.detail}; {wait.reason}",
         workload_id=workload_id,
         version=0 if row is None else (next_version or row).version,
-        order=order if diff.change is Change.UPDATE else "",
+        order=describe_order(cluster, diff, diffs),
         nodes=places,
         reason=reason,
         remedy=_remedy(cluster, diff.spec) if reason and not places else "",

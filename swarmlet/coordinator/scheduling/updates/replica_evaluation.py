@@ -71,6 +71,18 @@ class Needs(NamedTuple):
     trouble: str = ""
 
 
+class EarlyJob(NamedTuple):
+    """A job that has to succeed before an update replaces any replica.
+
+    Attributes:
+        name: Its name in its application.
+        placed_ms: When it got its node, if the workload depends on it: the deadline counts from then.
+    """
+
+    name: str
+    placed_ms: int | None = None
+
+
 class Now(NamedTuple):
     """The observed state of one workload and its nodes.
 
@@ -91,6 +103,7 @@ class Now(NamedTuple):
         listening: Whether the assignments that should listen do so, by id; ``None`` until one was tried.
         silent_ms: Returns the milliseconds since a node's last heartbeat.
         needs_on: Returns the state of the daemons that the workload starts after, by the uid of a node.
+        early_job: The job that holds up the update.
     """
 
     latest: Mapping[int, AssignmentRecord]
@@ -109,6 +122,7 @@ class Now(NamedTuple):
     listening: Mapping[str, bool | None] = {}
     silent_ms: Callable[[str], float] = lambda _node_uid: 0
     needs_on: Callable[[str], Needs] | None = None
+    early_job: EarlyJob | None = None
 
 
 class Copy(NamedTuple):

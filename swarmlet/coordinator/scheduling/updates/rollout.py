@@ -5,6 +5,7 @@ after its coordinator was killed. Laws, tested as properties:
 
 * an update makes at most ``max_unavailable`` replicas unavailable at a time;
 * an old copy is stopped only if its successor runs, or fits a node once the old one is gone;
+* no copy is started or stopped before the early jobs of its application have succeeded;
 * a healthy replica of the wanted version is never stopped by an update;
 * a replica whose node is away is no canary and holds up no other; it follows when the node is back;
 * the trouble of one device stays there when a daemon is updated (``devices.py``);
@@ -31,6 +32,7 @@ from swarmlet.coordinator.scheduling.updates import devices, failures
 from swarmlet.coordinator.scheduling.updates.obstacles import Wait, with_obstacle
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import (
     Copy,
+    EarlyJob,
     Now,
     Successor,
     copies_of,
@@ -56,7 +58,7 @@ from swarmlet.model.update_policy import OnFailure, Order
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself, is_service, own_ports
 
 #: Phases in which the wanted version may still fail.
-_ON_TRIAL: Final = frozenset({Phase.CANARY, Phase.ROLLING})
+ON_TRIAL: Final = frozenset({Phase.CANARY, Phase.ROLLING})
 #: Seconds between two checks for the heartbeat that confirms a canary.
 _HEARTBEAT_POLL_S: Final = 0.5
 
@@ -95,9 +97,9 @@ def starts_first(spec: WorkloadSpec) -> bool:
 def advance(workload: WorkloadRecord, observed: Now) -> Next:
     """Return the next step of the exchange; its ``rollout`` is ``None`` if nothing changes now."""
     copies = copies_of(workload, observed)
-    if observed.sidecars and workload.rollout.phase in _ON_TRIAL:
+    if observed.sidecars and workload.rollout.phase in ON_TRIAL:
         copies = [_with_sidecars(copy, observed) for copy in copies]
-    if observed.listening and workload.rollout.port_check and workload.rollout.phase in _ON_TRIAL:
+    if observed.listening and workload.rollout.port_check and workload.rollout.phase in ON_TRIAL:
         copies = [_with_ports(copy, workload, observed) for copy in copies]
     if ended := _failure_step(workload, copies, observed):
         return ended
@@ -171,7 +173,10 @@ class _Exchange:
         if reserved != rollout.reserved:
             return self._step_to(replace(rollout, reserved=reserved))
         wake_s = min((seconds + 0.05 for seconds in self._delays_s() if seconds >= 0), default=None)
-        step = self._start_first() if starts_first(workload.spec) else self._stop_first()
+        if observed.early_job:
+            step = self._wait_for_job(observed.early_job)
+        else:
+            step = self._start_first() if starts_first(workload.spec) else self._stop_first()
         if step is not None:
             return step._replace(wake_s=wake_s)
         if not observed.closing:
@@ -230,10 +235,12 @@ class _Exchange:
         workload, now_ms = self._workload, self._observed.now_ms
         left_ms = (copy.since_ms - self._steady_since_ms for copy in self._unsteady if copy.well)
         yield from (one / 1000 if one > 0 else _HEARTBEAT_POLL_S for one in left_ms)
+        if job := self._observed.early_job:
+            yield from ((end_ms - now_ms) / 1000 for end_ms in self._list_job_deadlines(job))
         if workload.spec.mode is Mode.DAEMON:
             ends_ms = (failures.find_overdue_ms(workload, copy) for copy in self._unsteady if copy.ready)
             yield from ((end_ms - now_ms) / 1000 for end_ms in ends_ms)
-        if workload.rollout.phase in _ON_TRIAL:
+        if workload.rollout.phase in ON_TRIAL:
             yield from (
                 (end_ms - now_ms) / 1000 for _, end_ms in failures.deadlines(workload, self._unsteady)
             )
@@ -242,6 +249,32 @@ class _Exchange:
 
     def _step_to(self, rollout: Rollout) -> Next:
         return _step_to(self._workload, rollout, self._observed.now_ms)
+
+    # ---- a job runs first
+
+    def _wait_for_job(self, job: EarlyJob) -> Next | None:
+        """Leave all copies as they are; fail if the job takes too long, or the new image is missing."""
+        workload, now_ms = self._workload, self._observed.now_ms
+        if any(now_ms > end_ms for end_ms in self._list_job_deadlines(job)):
+            reason = f"{job.name} did not complete successfully in {workload.spec.update.deadline_s:g} s"
+            return _failed(workload, Why(reason), now_ms)
+        for copy in self._old:
+            if copy.record is None or not copy.ready:
+                continue
+            successor = self._observed.room.instead(copy.record)
+            if successor.fails:
+                why = Why(f"{copy.name}: {successor.reason}", Cause(CauseKind.NO_IMAGE))
+                return _failed(workload, why, now_ms)
+            if successor.obstacle:
+                self._waits.append(Wait(successor.obstacle, successor.reason))
+        return None
+
+    def _list_job_deadlines(self, job: EarlyJob) -> Iterator[float]:
+        """Yield by when a job has to succeed, in Unix milliseconds; its time runs while the node is ready."""
+        patience_ms = self._workload.spec.update.deadline_s * 1000
+        for copy in self._copies:
+            if job.placed_ms is not None and copy.node is not None and copy.ready:
+                yield max(job.placed_ms, copy.node.state_since_ms) + patience_ms
 
     # ---- the new copy starts first
 
@@ -415,7 +448,7 @@ def _failure_step(workload: WorkloadRecord, copies: list[Copy], observed: Now) -
         return _step_to(workload, rollout_left, observed.now_ms)
     if rollout.phase is Phase.REVERTING:
         return None
-    if rollout.phase not in _ON_TRIAL:
+    if rollout.phase not in ON_TRIAL:
         return _failed_moves_step(workload, copies, observed)
     failure = failures.failure(workload, copies, observed)
     return _failed(workload, failure, observed.now_ms) if failure else None
