@@ -141,9 +141,10 @@ def test_the_next_leader_keeps_the_order(job: str, commands: int) -> None:
 def test_a_migration_that_never_ends_fails_at_the_deadline() -> None:
     with open_shop() as shop:
         shop.begin()
-        code, output = shop.deploy("--timeout", "1h", **RELEASE | {"migrate": "hangs:2"})
-        assert (code, "migrate did not complete successfully in 600 s" in output) == (1, True), output
+        assert shop.deploy("--detach", **RELEASE | {"migrate": "hangs:2"}).code == 0
         shop.settle()
+        status = shop.world.run_well("update", "status", "shop/web")
+        assert "migrate did not complete successfully in 600 s" in status
         assert (shop.list_serving(), len(shop.programs)) == (OLD | {"hangs:2"}, 6)
 
 

@@ -13,8 +13,7 @@ import pytest
 
 from tests.fakes.images import shell_image
 from tests.fakes.ports import free_port
-from tests.integration.harness import eventually
-from tests.integration.home import Home
+from tests.integration.harness import World, eventually
 
 pytestmark = [pytest.mark.docker, pytest.mark.timeout(180)]
 
@@ -24,7 +23,7 @@ name: shop
 services:
   migrate:
     image: {image}
-    command: sh -c 'echo "to {version}, serving $$(wget -T 2 -qO- http://web/)"; exit {code}'
+    command: sh -c 'echo "to {version}, serving $$(wget -qO- http://web/)"; exit {code}'
   web:
     image: {image}
     command: sh -c 'echo {version} >/tmp/index.html; exec httpd -f -h /tmp'
@@ -69,12 +68,14 @@ def visit(port: int) -> Iterator[list[str]]:
         visitor.join()
 
 
-def test_visitors_see_no_error_during_a_broken_and_a_good_migration(home: Home, tmp_path: Path) -> None:
+def test_visitors_see_no_error_during_a_broken_and_a_good_migration(world: World, tmp_path: Path) -> None:
     file, port = tmp_path / "compose.yaml", free_port()
-    home.up()
+    world.start_coordinator()
+    world.device("pi", token=world.token("--allow", "docker"))
+    world.wait_state("pi", "ready")
 
     def list_replicas() -> list[tuple[str, str]]:
-        rows = (home.workload(name)["assignments"] for name in ("web", "worker"))
+        rows = (world.workload(name)["assignments"] for name in ("web", "worker"))
         return [(one["assignment_id"], one["state"]) for row in rows for one in row]
 
     with shell_image() as image:
@@ -84,18 +85,18 @@ def test_visitors_see_no_error_during_a_broken_and_a_good_migration(home: Home, 
             return str(file)
 
         try:
-            home.stratoswarm_ok("deploy", write("one"))
+            world.stratoswarm_ok("deploy", write("one"))
             eventually(lambda: fetch_page(port) == "one", "the first version serving")
             before = list_replicas()
             with visit(port) as answers:
-                failed = home.stratoswarm("deploy", write("two", code=3))
+                failed = world.stratoswarm("deploy", write("two", code=3))
                 assert (failed.returncode, "migrate failed" in failed.stderr) == (1, True), failed.stderr
                 assert list_replicas() == before
 
-                assert "runs before the old version stops" in home.stratoswarm_ok("deploy", write("three"))
-                assert "to three, serving one" in home.stratoswarm_ok("logs", "shop/migrate")
+                assert "runs before the old version stops" in world.stratoswarm_ok("deploy", write("three"))
+                assert "to three, serving one" in world.stratoswarm_ok("logs", "shop/migrate")
                 eventually(lambda: not {*before} & {*list_replicas()}, "the end of the old replicas")
                 eventually(lambda: answers[-20:] == ["three"] * 20, "only the new version serving")
             assert {*answers} == {"one", "three"}, [answer for answer, _ in groupby(answers)]
         finally:
-            home.stratoswarm("stop", "--app", "shop")
+            world.stratoswarm("stop", "--app", "shop")
