@@ -431,6 +431,14 @@ def test_a_missing_image_runs_no_early_job(name) -> None:
     live(SHOP | {"web": SHOP["web"]._replace(order=Order.START_FIRST)}, story)
 
 
+def test_a_copy_that_starts_first_waits_for_the_new_version_of_its_dependency() -> None:
+    async def story(app: Application) -> None:
+        await app.update(())
+        await app.update(app.parts)
+
+    live({"api": Part("file"), "web": Part("file", {"api": STARTED}, order=Order.START_FIRST)}, story)
+
+
 def test_an_update_restarts_those_that_ask_for_it_and_a_new_start_runs_the_tasks() -> None:
     async def story(app: Application) -> None:
         await app.update(())

@@ -142,7 +142,7 @@ def test_a_migration_that_never_ends_fails_at_the_deadline() -> None:
     with open_shop() as shop:
         shop.begin()
         assert shop.deploy("--detach", **RELEASE | {"migrate": "hangs:2"}).code == 0
-        shop.settle()
+        shop.world.sleep(700)
         status = shop.world.run_well("update", "status", "shop/web")
         assert "migrate did not complete successfully in 600 s" in status
         assert (shop.list_serving(), len(shop.programs)) == (OLD | {"hangs:2"}, 6)

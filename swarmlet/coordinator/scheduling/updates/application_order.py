@@ -265,13 +265,14 @@ def with_dependents(cluster: ClusterState, workload_ids: Iterable[str]) -> set[s
 def why_withheld(application: Dependencies, row: WorkloadRecord) -> Why | None:
     """Return why the missing replicas of a workload are not placed yet; ``None`` if they may be."""
     is_task = ends_by_itself(row.spec)
+    can_wait = is_task or _serves_meanwhile(application.cluster, row)
     for name, _, other in application.through_tasks(row):
         if row.rollout.phase is Phase.REVERTING and ends_by_itself(other.spec):
             continue
         if _pod_of(other) == _pod_of(row):  # its update goes on only when this replica runs
             continue
-        # A service is down while it waits, and the room that an update lacks may come from this one.
-        is_stuck = other.rollout.obstacle in ({Obstacle.NO_FIT} if is_task else {*Obstacle})
+        # A stopped service is down while it waits, and the room that an update lacks may come from this one.
+        is_stuck = other.rollout.obstacle in ({Obstacle.NO_FIT} if can_wait else {*Obstacle})
         if not is_stuck and _has_old_copy(application, other):
             is_unplaced = other.pending_reason and not other.rollout.why
             state = f"is pending: {other.pending_reason}" if is_unplaced else f"restarts{_delay(other)}"
@@ -287,6 +288,12 @@ def why_withheld(application: Dependencies, row: WorkloadRecord) -> Why | None:
         ):
             return Why(f"waits until the old replica of {other.spec.own_name} has stopped{_delay(other)}")
     return None
+
+
+def _serves_meanwhile(cluster: ClusterState, row: WorkloadRecord) -> bool:
+    """Return whether an old copy of a service runs until its new one is ready."""
+    old = (one for one in cluster.latest(row.workload_id).values() if one.version != row.version)
+    return starts_first(row.spec) and any(one.state is AssignmentState.RUNNING for one in old)
 
 
 def _delay(row: WorkloadRecord) -> str:
