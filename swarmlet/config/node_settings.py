@@ -258,8 +258,9 @@ SETTINGS: tuple[Setting, ...] = (
         "host folders that containers may mount, in addition to those shared with `swarmlet share`",
         "use it if you configure the node from a file, for example"
         " films=/srv/films,papers=/home/ana/papers:ro. A container that mounts films gets that folder,"
-        " with the permissions of the container's user; with :ro it can only read. If the agent runs in a"
-        " container, specify the paths on the host; you do not need to mount them into the agent's container",
+        " with the permissions of the container's user; with :ro it can only read. :common marks storage"
+        " that other nodes mount too. If the agent runs in a container, specify the paths on the host; you"
+        " do not need to mount them into the agent's container",
         default_shown="none",
     ),
     Setting(

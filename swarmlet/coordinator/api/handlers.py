@@ -26,7 +26,7 @@ from swarmlet.coordinator.control import (
 )
 from swarmlet.coordinator.control.contents import MOST_BYTES, Download, Incoming
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.control.deployments import deploy
+from swarmlet.coordinator.control.deployments import backups_before, deploy
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.control.logs import node_lines, replica_text, workload_lines
 from swarmlet.coordinator.control.workloads import (
@@ -289,7 +289,7 @@ async def apply_deployment(call: Call[DeployRequest]) -> DeploymentView:
             "this endpoint does not copy volumes", "send the request to  POST /v1/deployments/copies"
         )
     deploy.refuse_unknown_volumes(call.body)
-    return await deploy.deploy(call.context, call.body)
+    return await backups_before.apply(call.context, call.body)
 
 
 async def start_app(call: Call[Nothing]) -> DeploymentView:

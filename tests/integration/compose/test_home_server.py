@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 import shlex
 import shutil
@@ -281,9 +282,7 @@ def test_apps_that_see_different_files_at_one_path_are_refused(srv: Path, home: 
     assert "can still write" in on_node(home, "share", f"{srv}/music:ro").stderr
 
 
-def test_backups_and_restores_name_the_shared_folder_that_they_leave_out(
-    home: Home, image: str, tmp_path: Path
-) -> None:
+def test_a_shared_folder_is_backed_up_and_restored(home: Home, image: str, tmp_path: Path) -> None:
     def said(*words: object) -> str:
         done = home.stratoswarm(*map(str, words))
         assert done.returncode == 0, done.stderr
@@ -291,18 +290,23 @@ def test_backups_and_restores_name_the_shared_folder_that_they_leave_out(
 
     folder, before, after = tmp_path / "srv/j", tmp_path / "before.tar", tmp_path / "after.tar"
     service = f'image: "{image}", command: [sh, -c, "{STAY}"], volumes: ["{folder}:/data"]'
-    app, warning = project(home, "j", f"  web: {{{service}}}"), f"{folder} is not in its backups"
+    app = project(home, "j", f"  web: {{{service}}}")
     said("deploy", app)
-    assert warning not in said("backup", "j", before)
-    folder.mkdir(parents=True)
-    (folder / "film").touch()
+    said("backup", "j", before)
+    (folder / "db").mkdir(parents=True)
+    (folder / "db/rows").write_text("good")
+    os.chown(folder / "db/rows", 70, 70)
     assert f"does not see the files in {folder}" in said("deploy", app)
     assert on_node(home, "share", str(folder)).returncode == 0
-    assert warning in said("deploy", app, "--use-shared")
-    assert warning in said("backup", "j", after)
-    assert warning in said("restore", after, "--replace")
-    project(home, "j", f"  web: {{{service}, x-backup: {{schedule: '0 4 * * *', folder: shelf}}}}")
-    assert warning in said("deploy", app, "--dry-run")
+    said("deploy", app, "--use-shared")
+    said("backup", "j", after)
+    (folder / "db/rows").unlink()
+    (folder / "db/log").write_text("newer")
+    assert f"--clean {folder}" in said("restore", after, "--replace")
+    assert ((folder / "db/rows").read_text(), (folder / "db/rows").stat().st_uid) == ("good", 70)
+    assert (folder / "db/log").exists()
+    said("restore", after, "--replace", "--clean", folder)
+    assert sorted(one.name for one in folder.rglob("*")) == ["db", "rows"]
     assert f"without the data that it wrote to the host folder {folder}" in said(
         "restore", before, "--replace"
     )

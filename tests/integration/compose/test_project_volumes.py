@@ -35,28 +35,20 @@ def test_a_named_volume_outlives_the_service_that_first_had_it(home: Home, tmp_p
         services = (SERVICE.format(name=name, image=image, mounts=text) for name, text in mounts.items())
         file.write_text(f"name: shop\nvolumes: {{data: , own: }}\nservices:{''.join(services)}")
 
-    def refusal(*options: str) -> str:
-        done = home.stratoswarm("deploy", str(file), "--prune", *options)
-        assert done.returncode == 2, done.stderr
-        return done.stderr
-
     with shell_image() as image:
         try:
             write(app="data:/d", worker="data:/d")
             home.stratoswarm_ok("deploy", str(file))
 
             write(worker="data:/d")
-            assert " shop/app shop/worker  and deploy again" in refusal("--dry-run")
-            home.stratoswarm_ok("stop", "shop/app", "shop/worker")
-            home.stratoswarm_ok("deploy", str(file))
+            home.stratoswarm_ok("deploy", str(file), "--prune")
             assert home.stratoswarm_ok("logs", "worker").splitlines()[-1] == "app worker"
 
             write(renamed="data:/d")
-            assert " shop/worker  and deploy again" in refusal()
-            home.stratoswarm_ok("stop", "shop/worker")
+            assert "renamed from worker" in home.stratoswarm_ok("deploy", str(file))
             write(app="data:/d, own:/own", renamed="data:/d")
             home.stratoswarm_ok("deploy", str(file))
-            assert home.stratoswarm_ok("logs", "renamed").splitlines()[-1] == "app renamed worker"
+            assert home.stratoswarm_ok("logs", "app").splitlines()[-1] == "app renamed worker"
             assert home.stratoswarm_ok("deploy", str(file)).count("unchanged") == 2
 
             backup = home.stratoswarm_ok("volume", "backup", "shop", str(tmp_path)).strip()

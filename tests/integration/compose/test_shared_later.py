@@ -44,11 +44,14 @@ def test_the_data_is_copied_only_where_the_app_will_find_it(tmp_path: Path) -> N
         assert f"into {folder} on right" in home.deploy(app("node.hostname == right"), "--use-shared")
         assert inside(home, "tv", "echo more >> /config/note") == ""
         assert (folder / "note").read_text() == "kept\nmore\n"
-        assert f"left, right all share the host folder {folder}" in home.deploy(app())
-        assert (
-            f"host folders are not moved ({folder})"
-            in home.stratoswarm("nodes", "drain", "right", timeout_s=120).stderr
-        )
+        home.deploy(app())
+        assert "host folders do not move" in home.stratoswarm("nodes", "drain", "right").stderr
+        backup = str(tmp_path / "tv.tar")
+        home.stratoswarm_ok("backup", "tv", backup)
+        inside(home, "tv", "echo damaged > /config/note")
+        home.stratoswarm_ok("restore", backup, "--replace", timeout_s=120)
+        assert inside(home, "tv", "echo last >> /config/note") == ""
+        assert (folder / "note").read_text() == "kept\nmore\nlast\n"
         home.stratoswarm_ok("stop", "--app", "tv")
 
 

@@ -151,10 +151,10 @@ def test_an_application_moves_as_a_whole(world: World, tmp_path: Path) -> None:
         world.stratoswarm_ok("volume", "restore", backup, "--replace", "--to", "a")
         says(world, "web", "setup a b a")
 
-        # No copy passes for whole without a volume whose owner is stopped.
+        # A volume whose owner is stopped is copied with its other users.
         world.stratoswarm_ok("stop", "setup")
-        for words in (("volume", "backup", "shop", str(tmp_path)), ("migrate", "shop", "--to", "b")):
-            assert "shared belongs to setup, which is stopped" in world.stratoswarm(*words).stderr
+        backup = world.stratoswarm_ok("volume", "backup", "shop", str(tmp_path)).strip()
+        assert b"/shared/" in Path(backup).read_bytes()
         world.stratoswarm_ok("stop", "--app", "shop")
         for name in {f"{one['workload']}/{one['name']}" for one in world.ask("/v1/volumes")["items"]}:
             world.stratoswarm_ok("volume", "rm", name, "--yes")

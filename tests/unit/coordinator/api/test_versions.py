@@ -148,6 +148,8 @@ async def test_domains_and_schedules_are_deployed_without_the_rest_of_their_file
         for part, fields in (("domains", {added}), ("schedule", {added, scheduled})):
             assert (await client.ask("POST", f"/v1/deployments/{part}", newer))[0] == 200
             assert {*changed_fields(before, cluster.whole_spec(workload_id))} == fields
+        assert (await client.ask("POST", "/v1/deployments", {"app": "shop", "workloads": [WEB]}))[0] == 200
+        assert cluster.whole_spec(workload_id).backup.schedule, "a file without a schedule leaves this one"
         await client.ask("POST", "/v1/workloads/web/stop", {})
         for app, why in (("shop", "web is stopped"), ("other", "none of these services is deployed")):
             _, refused = await client.ask(
