@@ -57,13 +57,14 @@ def awaits_writer(cluster: ClusterState, row: WorkloadRecord) -> bool:
     """Return whether a new workload has to wait: a stopped one may still write to its volumes."""
     if row.stopping or not row.spec.keeps_volumes or cluster.latest(row.workload_id):
         return False
-    keys, ids = _list_written(row.spec), cluster.names.named(row.spec.name)
-    stopped = (
+    name, keys = row.spec.name, _list_written(row.spec)
+    ids = cluster.names.named(name) | cluster.names.of_instance(row.instance)
+    stopped = (one for one in map(cluster.workloads.__getitem__, ids) if one.stopping)
+    writers = (
         one
-        for one in map(cluster.workloads.__getitem__, ids | cluster.names.of_instance(row.instance))
-        if one.stopping
+        for one in stopped
+        if keys & _list_written(one.spec) or (one.spec.name == name and cluster.homes.has_any(name))
     )
-    writers = (one for one in stopped if one.workload_id in ids or keys & _list_written(one.spec))
     records = (
         record for one in writers for record in cluster.of_workload(one.workload_id) if is_live(record)
     )

@@ -36,12 +36,11 @@ _KEPT: Final = 3
 
 async def apply(context: Context, request: DeployRequest) -> DeploymentView:
     """Deploy what a user has sent. If a backup comes first, return the plan and the job that does both."""
-    jobs = context.services.transfers.jobs
-    if request.no_backup or not any(
-        one.backup and one.backup.folder for one in _list_known(context, request)
-    ):
+    if context.access.scope or request.no_backup:  # a restricted user's workloads have no backup folder
         return await deploy.deploy(context, request)
-    if job := jobs.find(context.key):
+    if not any(one.backup and one.backup.folder for one in _list_known(context, request)):
+        return await deploy.deploy(context, request)
+    if job := context.services.transfers.jobs.find(context.key):
         return DeploymentView(app=request.app, items=job.view.changes, transfer=job.view.id)
     plan = await deploy.planned(context, request)
     policy, request = find_policy(context.services.cluster, plan), replace(request, found=tuple(plan.found))

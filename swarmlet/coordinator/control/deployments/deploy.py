@@ -154,11 +154,9 @@ async def planned(
         occasion: Why it is deployed.
     """
     ids, cluster = [secrets.token_hex(8) for _ in request.workloads], context.services.cluster
-    request, aim = (
-        (request, occasion.aim)
-        if occasion != _BY_USER
-        else backup_schedules.keep_own(cluster, request, occasion.aim)
-    )
+    aim = occasion.aim
+    if occasion == _BY_USER and not context.access.scope:  # a restricted user may deploy no schedule
+        request, aim = backup_schedules.keep_own(cluster, request, aim)
     requested = _specs(request, ids)
     refuse_privileged(context, (), request.app)  # also if it only prunes
     time_zones.refuse_unknown(requested)
