@@ -54,7 +54,18 @@ class SwarmletError(Exception):
 
     @property
     def __notes__(self) -> list[str]:  # type: ignore[override] # a traceback shows the next step
-        return [f"next: {self.next}"]
+        return [*self.log_lines, *self.other_failures, f"next: {self.next}"]
+
+    @property
+    def log_lines(self) -> list[str]:
+        """The end of the logs that explain it (the field ``logs``), as lines of a message."""
+        logs, heading = self.fields.get("logs"), f"last log lines of {self.fields.get('logs_of')}:"
+        return [heading, *(f"| {line}" for line in str(logs).split("\n"))] if logs else []
+
+    @property
+    def other_failures(self) -> list[str]:
+        """What else has failed in the same operation (the field ``also``), as lines of a message."""
+        return [f"also: {line}" for line in str(self.fields.get("also", "")).splitlines()]
 
     @property
     def exit_code(self) -> Exit:
@@ -731,7 +742,7 @@ class Code:
     )
     UPDATE_FAILED: Final = _entry(
         "SWL-515", WorkError, Exit.FAILED,
-        "version {version} of {workload} failed: {reason}",
+        "{subject} failed: {reason}",
         "{serves}", "{look};  fix the error and deploy again",
     )
     OVERTAKEN: Final = _entry(

@@ -168,7 +168,9 @@ class Renderer:
         unchanged = shown.unchanged
         if about and unchanged == NOTHING:
             unchanged += f" about {one_line(about)}"
-        message = plain(f"{shown.code}: {shown.what}; {unchanged}\n  next: {self.placed(shown.next)}")
+        advice = map(self.placed, (*failure.other_failures, f"next: {shown.next}"))
+        lines = (*map(one_line, failure.log_lines), *advice)
+        message = plain("\n  ".join((f"{shown.code}: {shown.what}; {unchanged}", *lines)))
         _aside(f"{self._paint('error', _RED)} {without_tokens(message)}")
         return failure.exit_code
 

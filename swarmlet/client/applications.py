@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import contextlib
+from collections.abc import Iterable, Iterator, Sequence
 
 from swarmlet.client.api import Api
-from swarmlet.errors import Code, SwarmletError, usage_error
+from swarmlet.errors import Code, NotFoundError, SwarmletError, usage_error
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.views import WorkloadView
 
@@ -39,6 +40,17 @@ def in_start_order(apps: Sequence[str], api: Api) -> list[WorkloadView]:
     from swarmlet.model.apps import in_start_order as ordered  # noqa: PLC0415 - ps needs no graphlib
 
     return ordered(running, sorted(members(apps, api, ended=True), key=lambda item: item.created_ms))
+
+
+@contextlib.contextmanager
+def suggest_app_option(command: str, purpose: str) -> Iterator[None]:
+    """Make the error for an app's name, given in place of a workload's, suggest ``command --app``."""
+    try:
+        yield
+    except NotFoundError as unknown:
+        if app := unknown.fields.get("app"):
+            unknown.fields["instead"] = f"{app} is an app; to {purpose}:  stratoswarm {command} --app {app}"
+        raise
 
 
 def remove_objects(apps: Iterable[str], api: Api) -> None:

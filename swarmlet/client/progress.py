@@ -15,7 +15,7 @@ from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.deployment_view import KEEPS_VERSION, Change, ChangeView
 from swarmlet.model.membership import NodeState, start_or_recover, start_or_remove
 from swarmlet.model.names import few
-from swarmlet.model.rollout import Obstacle, Phase, UpdateView, describe_running
+from swarmlet.model.rollout import Obstacle, Phase, Running, UpdateView, describe_running
 from swarmlet.model.spec import Condition, Mode
 from swarmlet.model.states import TERMINAL, AssignmentState, WorkloadState
 from swarmlet.model.views import AssignmentView, WaitsFor, WorkloadView
@@ -56,6 +56,19 @@ class ChangeStatus(NamedTuple):
     said: str
     end: End | None = None
     well_s: float = 0.0
+
+
+class Ended(NamedTuple):
+    """The outcome of a change of one workload: ``failure`` says why the change did not succeed.
+
+    ``was_awaited`` says that a line of progress was printed for it.
+    """
+
+    told: ChangeView
+    item: WorkloadView
+    said: str
+    failure: SwarmletError | None
+    was_awaited: bool
 
 
 def change_status(expected: ChangeView, item: WorkloadView) -> ChangeStatus:
@@ -155,21 +168,41 @@ def failure(expected: ChangeView, item: WorkloadView, status: ChangeStatus) -> S
     unstarted = wait.not_started(item)
     if unstarted is not None and item.version == expected.version:
         return unstarted
-    serves, look = f"{item.running} of {item.wanted} replicas are running", wait.why_failed(item)
+    name = item.spec.full_name
+    serves = f"{item.running} of {item.wanted} replicas are running"
+    look = wait.why_failed(replace(item, name=name))
     if item.version != expected.version:
-        online = (one.version for one in _healthy(item) if one.node_state is not NodeState.DOWN)
-        serves = describe_running(online, item.version, item.wanted)
+        serves = describe_running([find_running(item)], name)
         serves += f" (image {item.spec.image})" if item.spec.image else ""
         serves += _not_rolled_back(item, expected.version)
         culprit = item.update and cause_of(item.update).other
-        look = f"why {item.spec.app}/{culprit}" if culprit else f"logs --previous {item.name}"
+        look = f"why {item.spec.app}/{culprit}" if culprit else f"logs --previous {name}"
         look = f"stratoswarm {look}"
     elif item.update is not None and item.update.phase is Phase.PAUSED:
         serves = "the update is paused, and the old replicas keep running"
+    elif ends_by_itself(item.spec) and item.state is WorkloadState.FAILED and item.wanted == 1:
+        serves = "the task is not retried"
     elif keeps_running(item.spec) and item.spec.restart is RestartPolicy.NEVER and not item.running:
         serves += "; it is not restarted without  restart: on-failure"
-    fields = {"workload": item.name, "version": str(expected.version), "reason": status.said}
-    return error(Code.UPDATE_FAILED, **fields, serves=serves, look=look)
+    return _make_error(expected, item, status.said, serves, look)
+
+
+def _make_error(
+    expected: ChangeView, item: WorkloadView, reason: str, serves: str, look: str
+) -> SwarmletError:
+    """Return the error of a version that failed; each run of a task is a first version."""
+    name, version = item.spec.full_name, str(expected.version)
+    subject = name if ends_by_itself(item.spec) else f"version {version} of {name}"
+    fields = {"workload": item.name, "version": version, "subject": subject}
+    if cause_of(item).kind == CauseKind.INTERRUPTED:
+        fields["instead"] = f"{look};  if the logs show no error, deploy again"
+    return error(Code.UPDATE_FAILED, **fields, reason=reason, serves=serves, look=look)
+
+
+def find_running(item: WorkloadView) -> Running:
+    """Return what a workload that goes back to an earlier version runs on the nodes that are up."""
+    online = (one.version for one in _healthy(item) if one.node_state is not NodeState.DOWN)
+    return Running(item.spec.full_name, tuple(online), item.version, item.wanted)
 
 
 def _not_rolled_back(item: WorkloadView, version: int) -> str:
@@ -192,14 +225,8 @@ def timed_out(
     """Return the error after a time limit; an update that is being rolled back has failed already."""
     if item.update is None or item.update.failed != expected.version or item.version == expected.version:
         return wait.late(seconds, _blocker(item, others) or item)
-    return error(
-        Code.UPDATE_FAILED,
-        workload=item.name,
-        version=str(expected.version),
-        reason=item.update.reason,
-        serves=f"rolling back to version {item.version}",
-        look=f"stratoswarm logs --previous {item.name}",
-    )
+    look = f"stratoswarm logs --previous {item.spec.full_name}"
+    return _make_error(expected, item, item.update.reason, f"rolling back to version {item.version}", look)
 
 
 def _standstill(expected: ChangeView, item: WorkloadView, end: End) -> SwarmletError:
@@ -333,7 +360,8 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
 def _tasks(item: WorkloadView) -> ChangeStatus:
     """Return the status of tasks; once they began, nobody has to wait for their end."""
     if item.state is WorkloadState.FAILED:
-        return ChangeStatus(item.reason or "the task failed", End.FAILED)
+        reason = item.assignments[0].reason if item.wanted == 1 and item.assignments else ""
+        return ChangeStatus(reason or item.reason or "the task failed", End.FAILED)
     if item.state is WorkloadState.SUCCEEDED:
         return ChangeStatus("is done", End.THROUGH)
     if item.state is WorkloadState.RUNNING:

@@ -6,7 +6,6 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain
-from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -15,6 +14,7 @@ from swarmlet.client.api import Api
 from swarmlet.client.progress import (
     ChangeStatus,
     End,
+    Ended,
     Neighbours,
     awaited_tasks,
     awaits_its_turn,
@@ -27,8 +27,8 @@ from swarmlet.client.progress import (
 )
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.transport import riding
-from swarmlet.errors import Code, SwarmletError
-from swarmlet.model.causes import CauseKind, cause_of
+from swarmlet.errors import Code
+from swarmlet.model.causes import cause_of
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.names import few
 from swarmlet.model.rollout import PROBATION_MS, Obstacle, Phase
@@ -40,19 +40,6 @@ from swarmlet.model.workload import is_service
 _PAUSE_S = 0.3
 #: Seconds that a step of an update may take beyond what its own policy allows.
 _MORE_S = 60.0
-
-
-class Ended(NamedTuple):
-    """The outcome of a change of one workload: ``failure`` says why the change did not succeed.
-
-    ``was_awaited`` says that a line of progress was printed for it.
-    """
-
-    told: ChangeView
-    item: WorkloadView
-    said: str
-    failure: SwarmletError | None
-    was_awaited: bool
 
 
 def until_settled(
@@ -87,13 +74,31 @@ def follow(
     *,
     is_deployed: bool = True,
 ) -> Iterator[Ended]:
-    """Check all workloads in turn, print their progress, and yield each when it succeeded or failed.
+    """Check all workloads in turn, print their progress, and yield each when it succeeded.
 
+    Failures come last, as one result for each app, whose error has the last log lines of what failed.
+    After ``limit_s`` the wait ends with the failure ``SWL-511``.
     A version that ``is_deployed`` is watched for longer if it may soon die: the cluster would take it back.
 
     Raises:
-        SwarmletError: ``SWL-511`` after ``limit_s``, or the coordinator's refusal.
+        SwarmletError: The coordinator's refusal.
     """
+    failed = list[Ended]()
+    for result in _follow_each(api, changes, reporter, limit_s, is_deployed=is_deployed):
+        if result.failure is None:
+            yield result
+        else:
+            failed.append(result)
+    if failed:
+        from swarmlet.client.failure_report import report_failures  # noqa: PLC0415 - rarely needed
+
+        yield from report_failures(api, failed)
+
+
+def _follow_each(
+    api: Api, changes: Iterable[ChangeView], reporter: Reporter, limit_s: float | None, *, is_deployed: bool
+) -> Iterator[Ended]:
+    """Yield each workload as soon as its change has succeeded or failed."""
     began = time.monotonic()
     pending = [_Followed(change, is_deployed=is_deployed) for change in changes]
     neighbours = Neighbours(awaited=set(), failed=set())
@@ -115,8 +120,9 @@ def follow(
                 if status.end is not End.THROUGH and item.spec.together and not item.running:
                     neighbours.failed.update(item.spec.together.names)
                 wait.warn_of_replicas(item, reporter)
-                is_told = cause_of(item).kind == CauseKind.ROLLED_BACK and any(one.failure for one in results)
-                error = None if is_told else failure(followed.told, item, status)
+                error = failure(followed.told, item, status)
+                if error is not None and pending:  # the error is printed when the others have ended too
+                    followed.announce_failure(item, status, reporter)
                 results.append(Ended(followed.told, item, status.said, error, followed.was_awaited))
                 yield results[-1]
                 is_lost = status.end is End.HOMELESS and cause_of(item).code == LOST
@@ -130,12 +136,20 @@ def follow(
             elif now - began > (limit := _longest_s(item) if limit_s is None else limit_s):
                 queued = (one.told for one in results if one.item.waits_for is WaitsFor.ROOM)
                 others = chain(items.values(), (api.workloads.get(one.workload_id) for one in queued))
-                raise timed_out(followed.told, item, limit, others)
+                late = timed_out(followed.told, item, limit, others)
+                yield Ended(followed.told, item, "", late, followed.was_awaited)
+                return
         pending = pending or [_Followed(told, is_deployed=False) for told in _taken_back(api, results)]
         time.sleep(_PAUSE_S if pending else 0)
     _warn_of_mixed_versions(api, results, reporter)
+    if is_deployed:
+        _mention_probation(results, reporter)
+
+
+def _mention_probation(results: Sequence[Ended], reporter: Reporter) -> None:
+    """Say that an update which has succeeded so far can still be rolled back."""
     is_updated = any(one.told.change is Change.UPDATE and is_service(one.item.spec) for one in results)
-    if is_deployed and is_updated and not any(one.failure for one in results):
+    if is_updated and not any(one.failure for one in results):
         minutes = PROBATION_MS // 60_000
         reporter.say(
             f"the update can still fail in the next {minutes} minutes; if it does,  stratoswarm problems"
@@ -212,3 +226,8 @@ class _Followed:
             reporter.say(f"{item.name} {status.said}")
         self._printed = status.said
         return None
+
+    def announce_failure(self, item: WorkloadView, status: ChangeStatus, reporter: Reporter) -> None:
+        """Print why the change has failed, unless the last line of progress says so."""
+        if status.said != self._printed:
+            reporter.say(f"{item.name}: {status.said}")

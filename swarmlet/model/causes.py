@@ -34,7 +34,7 @@ class CauseKind(enum.StrEnum):
     NEWER_ON_NODE = "newer-on-node"  # its node has run a version that a restored cluster does not know
     NO_NAMES = "no-names"  # it runs, and does not find other services by name
     OLD_DNS = "old-dns"  # it runs with DNS servers that its node no longer uses
-    ROLLED_BACK = "rolled-back"  # it was stopped, because the deployment that brought it has failed
+    ROLLED_BACK = "rolled-back"  # it was stopped, because its deployment failed with ``fields["failure"]``
     UNSEEN = "unseen"  # its engine is away, so its node sees neither that it runs nor how it ended
 
 

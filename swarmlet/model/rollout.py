@@ -8,17 +8,20 @@ from __future__ import annotations
 
 import enum
 import functools
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
 from swarmlet.model.causes import Cause
+from swarmlet.model.names import few
 
 #: Milliseconds after a deployment in which a version that is through can still fail.
 PROBATION_MS: Final = 15 * 60_000
+#: Most services that a sentence names.
+_NAMED: Final = 5
 
 
 class Phase(enum.StrEnum):
@@ -199,13 +202,44 @@ class UpdateView(msgspec.Struct, frozen=True, gc=False):
     late: tuple[int, ...] | UnsetType = UNSET
 
 
-def describe_running(versions: Iterable[int], restored: int, wanted: int) -> str:
-    """Return which ``versions`` really run while ``wanted`` replicas go back to version ``restored``."""
-    counts = Counter(versions)
-    if counts.keys() <= {restored} or counts[restored] >= wanted:
-        return f"version {restored} {'is still running' if counts else 'is not running either'}"
+class Running(NamedTuple):
+    """What a service runs while it goes back to an earlier version.
+
+    Attributes:
+        name: The service's name for messages.
+        versions: The version of each replica that works.
+        restored: The version that it goes back to.
+        wanted: The number of replicas that it should have.
+    """
+
+    name: str
+    versions: tuple[int, ...]
+    restored: int
+    wanted: int
+
+
+def describe_running(services: Collection[Running], subject: str = "") -> str:
+    """Return which versions really run.
+
+    Each service has its own version numbers. So the text names them, unless ``subject`` is the only one.
+    """
+    names = defaultdict[str, list[str]](list)
+    for one in sorted(services):
+        names[_make_sentence(one)].append(one.name)
+    is_named = [one.name for one in services] != [subject]
+    return "; ".join(
+        sentence.format(of=f" of {few(alike, _NAMED)}" if is_named else "")
+        for sentence, alike in names.items()
+    )
+
+
+def _make_sentence(service: Running) -> str:
+    """Return what a service runs, with the field ``of`` for its name."""
+    counts, restored = Counter(service.versions), service.restored
+    if counts.keys() <= {restored} or counts[restored] >= service.wanted:
+        return f"version {restored}{{of}} {'is still running' if counts else 'is not running either'}"
     return ", ".join(
-        f"version {version} runs on {count} replica{'s' * (count > 1)}"
+        f"version {version}{{of}} runs on {count} replica{'s' * (count > 1)}"
         for version, count in sorted(counts.items())
     )
 

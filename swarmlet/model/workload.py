@@ -380,6 +380,11 @@ class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
         return self.service or self.name
 
     @property
+    def full_name(self) -> str:
+        """The name for messages, such as ``blog/db``. Every command takes it, whatever other apps exist."""
+        return f"{self.app}/{self.own_name}" if self.app else self.name
+
+    @property
     def keeps_volumes(self) -> bool:
         """Whether nodes may keep volumes for it: its own, or those that the image of a service declares."""
         return bool(self.volumes or self.together) and not self.one_off  # which has those of its service

@@ -107,6 +107,8 @@ def _how(outcome: Exit) -> str:
             return "killed by signal 9 (out of memory?)"
         name = _SIGNALS.get(outcome.signal)
         return f"killed by signal {outcome.signal}" + (f" ({name})" if name else "")
+    if outcome.unseen and outcome.code == 255:  # what engines record of a container that they have lost
+        return "exit code 255 (interrupted, as by a power cut or a restart of the container engine)"
     why = f"; {outcome.hint.text}" if outcome.hint.text and outcome.code else _MEANINGS.get(outcome.code, "")
     return f"exit code {outcome.code}{why}"
 

@@ -83,5 +83,5 @@ async def rotate_key(context: Context) -> KeyView:
     workloads = (row for row in services.cluster.workloads.values() if not row.stopping)
     return KeyView(
         secrets=tuple(dict.fromkeys(record.name for record in await context.reader.read(queries.secrets))),
-        workloads=tuple(sorted({row.spec.name for row in workloads if row.env is not None})),
+        workloads=tuple(sorted({row.spec.full_name for row in workloads if row.env is not None})),
     )

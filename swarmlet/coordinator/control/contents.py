@@ -140,12 +140,12 @@ def _content_faults(content: Content, spec: WorkloadSpec, unproven: set[str]) ->
         held, whole = (0, False) if file.digest in unproven else content.progress_of(file.digest)
         path = "its folder" if file.path == "." else file.path
         if not whole:
-            yield f"{spec.name}: {path} was not uploaded (SHA-256 {file.digest[:12]})"
+            yield f"{spec.full_name}: {path} was not uploaded (SHA-256 {file.digest[:12]})"
         elif held != file.size:
-            yield f"{spec.name}: {path} has {held} bytes, not {file.size}"
+            yield f"{spec.full_name}: {path} has {held} bytes, not {file.size}"
     for name, image in pushed_images(spec).items():
         if not content.progress_of(image.digest)[1]:
-            yield f"{spec.name}: the content of the image {name} is no longer stored"
+            yield f"{spec.full_name}: the content of the image {name} is no longer stored"
 
 
 def _check(digest: str) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.names import meant, shown_name
 from swarmlet.coordinator.store import queries
 from swarmlet.errors import Code, NotFoundError, error
@@ -100,7 +101,7 @@ def workload(context: Context, reference: str) -> WorkloadRecord:
     """Return the workload that a reference means: ``db``, ``blog/db`` or an id; of several, the newest.
 
     Raises:
-        SwarmletError: ``SWL-504``, ``SWL-606``.
+        SwarmletError: ``SWL-504``, with the field ``app`` if the reference names an app; ``SWL-606``.
     """
     cluster = context.services.cluster
     if reference in cluster.workloads:
@@ -109,7 +110,7 @@ def workload(context: Context, reference: str) -> WorkloadRecord:
     if len(exact) == 1:
         return exact[0]
     if exact:
-        names = [shown_name(cluster, row.spec) for row in exact]
+        names = [row.spec.full_name for row in exact]
         raise error(Code.AMBIGUOUS, name=reference, matches=few(sorted(names), _SHOWN))
     newest: dict[str, WorkloadRecord] = {}
     for row in cluster.workloads.values():
@@ -121,6 +122,13 @@ def workload(context: Context, reference: str) -> WorkloadRecord:
         Named(row.workload_id, shown_name(cluster, row.spec), newest[row.spec.name] is row)
         for row in cluster.workloads.values()
     ]
+    if services := list_members(cluster, cluster.apps.find_instance(reference)):
+        # The name of an app is no prefix of ``app/service``: it would mean some of its services by chance.
+        named = [one for one in named if not one.name.startswith(f"{reference}/")]
+        if not matches(reference, named):
+            choices = few(sorted(row.spec.full_name for row in services), _SHOWN)
+            hint = f"{reference} is an app; name one of its services: {choices}"
+            raise error(Code.WORKLOAD_NOT_FOUND, name=reference, app=reference, instead=hint)
     return cluster.workloads[resolve(reference, named, Code.WORKLOAD_NOT_FOUND)]
 
 

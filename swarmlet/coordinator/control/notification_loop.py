@@ -14,7 +14,6 @@ from swarmlet.coordinator.control.problems import survey
 from swarmlet.coordinator.control.workloads.published_ports import status_of
 from swarmlet.coordinator.notifications.messages import combined
 from swarmlet.coordinator.notifications.notices import Notices, Subjects
-from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store import receivers
 from swarmlet.coordinator.store.commands import Notice, RecordNotices
 from swarmlet.coordinator.store.receivers import Receiver
@@ -88,7 +87,7 @@ class NotificationLoop:
         told = self._notices.told.values() if self._notices else ()
         watched = {subject for notice in told for subject, _ in notice.symptoms.values()}
         for row in cluster.workloads.values():
-            if not row.stopping and (name := shown_name(cluster, row.spec)) in watched:
+            if not row.stopping and (name := row.spec.full_name) in watched:
                 present.add(name)
                 # A schedule starts at each run, and its problem lasts until one succeeds anyway.
                 is_new = is_starting(status_of(self._services, row), now_ms)

@@ -17,7 +17,7 @@ from swarmlet.coordinator.host.own_address import KnownAddress
 from swarmlet.coordinator.store import dismissals, version_history
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import DismissProblem, ExpireDismissals
-from swarmlet.coordinator.views.problems import full_disks, of_workloads, symptoms
+from swarmlet.coordinator.views.problems import full_disks, knock_on, of_workloads, symptoms
 from swarmlet.coordinator.views.problems.causes import Problem, problems
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.brief_views import NodeRow
@@ -114,7 +114,7 @@ async def survey(context: Context) -> Survey:
     agent_of = context.services.cluster.agent_of
     found += (one for row in rows for one in symptoms.of_agent(row, agent_of(row.node_uid)))
     found = [*full_disks.add_notes(found, await context.services.notes())]
-    found += of_workloads.with_outages(context.services.cluster, await _of_workloads(context))
+    found += knock_on.join_knock_ons(context.services.cluster, await _of_workloads(context))
     dismissed = {} if context.access.scope else await context.reader.read(dismissals.dismissals)
     return Survey(found, rows, dismissed)
 
@@ -167,7 +167,7 @@ async def _of_workloads(context: Context) -> list[_Found]:
             isinstance(one, symptoms.Symptom) and one.kind is not ProblemKind.UPDATE_FAILED for one in own
         ):
             broken = why_unreachable(services, row) if status.running else ()
-            found += of_workloads.of_addresses(cluster, row, status, broken, now_ms)
+            found += of_workloads.of_addresses(row, status, broken, now_ms)
         found += of_workloads.of_unplaced(cluster, row, status, own)
         found += [await _dated(context, row, one) for one in own]
         if (counted := counted + 1 + len(row.numbers)) >= _SLICE:

@@ -66,7 +66,7 @@ async def put(context: Context, name: str, request: SecretRequest) -> SecretView
         )
     )
     rows = map(context.services.cluster.workloads.get, result.workloads)
-    updated = tuple(sorted(row.spec.name for row in rows if row is not None))
+    updated = tuple(sorted(row.spec.full_name for row in rows if row is not None))
     view = await _read_view(context, name)
     return replace(view, updated=updated, is_same=is_same)
 

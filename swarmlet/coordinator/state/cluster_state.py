@@ -593,7 +593,7 @@ class ClusterState:
     def called(self, item_id: str) -> str:
         """Return the name of the workload or node with an id; an empty text when there is none."""
         if workload := self.workloads.get(item_id):
-            return workload.spec.name
+            return workload.spec.full_name
         return self.nodes[item_id].name if item_id in self.nodes else ""
 
     def version(self, workload_id: str, number: int | None = None) -> VersionRecord:

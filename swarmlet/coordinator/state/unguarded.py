@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.state.names import is_over
 from swarmlet.model.address import is_loopback
 from swarmlet.model.admission import PRIVATE, choose_domain_clients, choose_port_clients
 from swarmlet.model.names import few
@@ -36,7 +36,7 @@ def list_unguarded(
             continue
         ports = _list_ports(spec, bind, runs_here=is_only_here(row.workload_id))
         if opened := [*ports, *(_list_names(spec, proxy) if proxy else ())]:
-            summary = f"{shown_name(cluster, spec)} admits clients from the internet at {few(opened, 5)}"
+            summary = f"{spec.full_name} admits clients from the internet at {few(opened, 5)}"
             yield Note(f"unguarded:{spec.name}", summary, step=_STEP)
 
 

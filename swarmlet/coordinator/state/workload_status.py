@@ -199,7 +199,8 @@ def _why_not_run(workload: WorkloadRecord, state: WorkloadState) -> Why | None:
     """Return why the cluster does not run a workload that nobody has stopped."""
     rollout = workload.rollout
     if state in _STOPPED and rollout.failed == rollout.newest == 1 and rollout.reason:
-        return Why(f"its deployment was rolled back, because {rollout.reason}", Cause(CauseKind.ROLLED_BACK))
+        cause = Cause(CauseKind.ROLLED_BACK, fields={"failure": rollout.reason})
+        return Why(f"its deployment was rolled back, because {rollout.reason}", cause)
     return Why(ALREADY_DONE) if rollout.inherited and not workload.stopping else None
 
 

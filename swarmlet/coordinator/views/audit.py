@@ -52,11 +52,11 @@ def _fields(payload: bytes | None) -> dict[str, object]:
     spec = decoded.get("spec")
     if isinstance(spec, dict):
         # A workload's environment may hold what its owner calls a secret: only names are shown.
-        decoded["name"] = spec.get("name", "")
+        decoded["name"] = "/".join(filter(None, (spec.get("app"), _find_own_name(spec))))
         decoded["command"] = spec.get("image") or " ".join(map(without_marks, spec.get("command", ())))
     for field in ("submit", "update", "adjust"):
         if isinstance(decoded.get(field), list):
-            decoded[field] = " ".join(str(entry["spec"].get("name", "")) for entry in decoded[field])
+            decoded[field] = " ".join(_find_own_name(entry["spec"]) for entry in decoded[field])
     if decoded.get("c") == "change-objects":
         decoded["objects"] = ", ".join(map(_object_summary, decoded.get("objects", ())))
         steps = (_fields(msgspec.msgpack.encode(step)) for step in decoded.get("steps", ()))
@@ -68,6 +68,11 @@ def _fields(payload: bytes | None) -> dict[str, object]:
     elif isinstance(steer, list):
         decoded["steer"] = "; ".join(f"{entry['workload_id']} {_rollout_summary(entry)}" for entry in steer)
     return {str(name): value for name, value in decoded.items()}
+
+
+def _find_own_name(spec: dict[str, Any]) -> str:
+    """Return the name that a stored workload has within its app."""
+    return str(spec.get("service") or spec.get("name", ""))
 
 
 def _object_summary(stored: dict[str, Any]) -> str:

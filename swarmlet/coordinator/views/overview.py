@@ -12,9 +12,9 @@ from swarmlet.clock import Clock
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import error_of, is_replaced, losses
-from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.workload_status import has_failed_update, state_of
+from swarmlet.coordinator.views.failed_updates import explain_failed_update
 from swarmlet.model.membership import PAST
 from swarmlet.model.notes import Note
 from swarmlet.model.offsite import OFFSITE_APP
@@ -115,7 +115,7 @@ def spread_notes(cluster: ClusterState) -> Iterator[Note]:
             if values and not any(values):
                 yield Note(
                     f"spread:{row.workload_id}:{label}",
-                    f"{shown_name(cluster, spec)} cannot be spread by {label}",
+                    f"{spec.full_name} cannot be spread by {label}",
                     "no node has that label",
                     f"check the spelling, or label your nodes:  stratoswarm nodes label NODE {label}=VALUE",
                 )
@@ -131,7 +131,7 @@ def pin_notes(cluster: ClusterState) -> Iterator[Note]:
         if node := next((one for one in nodes if one and not is_pinned_to(row.spec, one)), None):
             yield Note(
                 f"pin:{row.workload_id}",
-                f"{shown_name(cluster, row.spec)} may not start again",
+                f"{row.spec.full_name} may not start again",
                 f"it runs on {node.name}, but its constraints name another node",
                 f"name {node.name} in its constraints, and deploy it again",
             )
@@ -140,12 +140,12 @@ def pin_notes(cluster: ClusterState) -> Iterator[Note]:
 def _failed_pulls(cluster: ClusterState) -> Iterator[str]:
     """Yield a note for each workload that pulls at set times and whose last update failed."""
     for row in cluster.workloads.values():
-        rollout, pulled = row.rollout, row.spec.pulled
+        pulled = row.spec.pulled
         if pulled and pulled.every and has_failed_update(row):
-            name = shown_name(cluster, row.spec)
+            name = row.spec.full_name
             yield (
-                f"the last update of {name} failed: {rollout.reason}; for details, run  stratoswarm update"
-                f" status {name}"
+                f"the last update of {name} failed: {explain_failed_update(cluster, row)}; for details, run "
+                f" stratoswarm update status {name}"
             )
 
 

@@ -201,7 +201,7 @@ _OWN: Final[Mapping[str, Callable[[Any, Names], str]]] = {
     "grant": lambda it, _: f"gave {it.name} {_rights(it)}",
     "add-credential": lambda it, _: "logged in" if it.instead_of else f"gave {it.name} a new {it.proof}",
     "submit-workload": lambda it, _: (
-        f"started {it.spec.name}" + (f" ({it.spec.image})" if it.spec.image else "")
+        f"started {it.spec.full_name}" + (f" ({it.spec.image})" if it.spec.image else "")
     ),
     "set-availability": lambda it, names: _AVAILABILITY[it.availability].format(names(it.node_uid)),
     "set-pairing": lambda it, _: (

@@ -26,6 +26,7 @@ from swarmlet.coordinator.state.workload_status import (
     workload_status,
 )
 from swarmlet.coordinator.views.conditions import shown_since_ms
+from swarmlet.coordinator.views.failed_updates import explain_failed_update
 from swarmlet.model.brief_views import PlaceRow, RunRow, UpdateRow, WorkloadRow
 from swarmlet.model.causes import NO_CAUSE, Cause, cause_of
 from swarmlet.model.coordinators import NO_ROOM
@@ -188,7 +189,7 @@ def update_view(cluster: ClusterState, workload: WorkloadRecord) -> UpdateView |
         since_ms=rollout.since_ms or workload.created_ms,
         good=workload.version if next_version else rollout.good,
         failed=rollout.failed,
-        reason=rollout.reason,
+        reason=explain_failed_update(cluster, workload),
         opens_ms=rollout.opens_ms or None,
         obstacle=rollout.obstacle if rollout.active else None,
         why=rollout.why if rollout.active else "",
@@ -213,7 +214,7 @@ def workload_row(
         name=shown_name(cluster, spec),
         state=status.state,
         since_ms=shown_since_ms(status),
-        reason=_shown_reason(status, status.reason or _why_taken_back(workload)),
+        reason=_shown_reason(status, status.reason or _why_taken_back(cluster, workload)),
         wanted=workload.wanted,
         unplaced=len(status.unplaced),
         running=status.running,
@@ -234,12 +235,12 @@ def workload_row(
     )
 
 
-def _why_taken_back(workload: WorkloadRecord) -> str:
+def _why_taken_back(cluster: ClusterState, workload: WorkloadRecord) -> str:
     """Return why a workload lacks its newest version, which may fail after ``deploy`` ended."""
     rollout = workload.rollout
     if not has_failed_update(workload) or rollout.failed == workload.version:
         return ""
-    return f"version {rollout.failed} was rolled back: {rollout.reason}"
+    return f"version {rollout.failed} was rolled back: {explain_failed_update(cluster, workload)}"
 
 
 def _current_first(cluster: ClusterState, workload_id: str) -> list[AssignmentRecord]:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import argparse
 from functools import partial
 
+from msgspec.structs import replace
+
 from swarmlet.cli.numbers import instant
 from swarmlet.cli.output import legends, tables
 from swarmlet.cli.output.for_each import with_each
@@ -16,11 +18,14 @@ from swarmlet.client.deploy import ports
 from swarmlet.client.polling import wait_until
 from swarmlet.client.progress import in_window
 from swarmlet.clock import SystemClock
-from swarmlet.errors import Exit, NotFoundError, usage_error
+from swarmlet.errors import Exit, usage_error
 from swarmlet.model.brief_views import shown_state, shown_wanted
-from swarmlet.model.states import WorkloadState
+from swarmlet.model.states import TERMINAL, WorkloadState
 from swarmlet.model.views import PlacementView, WorkloadView
 from swarmlet.model.workload import privileges_of
+
+#: Replaced replicas that ``inspect`` lists without ``-o wide``.
+_OLD_REPLICAS = 5
 
 
 def add_inspect(parser: Parser) -> None:
@@ -43,7 +48,7 @@ def inspect(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         render.advise(f"{'next:':<10}", item.remedy)
     if item.assignments:
         render.out("")
-        render.table(*tables.assignments(item, _now_ms()))
+        _show_replicas(item, render, with_all=args.output == "wide")
     if any(replica.runs for replica in item.assignments):
         render.out("")
         render.table(*tables.runs(item))
@@ -64,6 +69,19 @@ def inspect(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             f" stratoswarm inspect {item.name} -o wide"
         )
     return Exit.DONE
+
+
+def _show_replicas(item: WorkloadView, render: Renderer, *, with_all: bool) -> None:
+    """Print the table of replicas; of those that have ended and were replaced, only the latest few."""
+    current = {one.replica: one.assignment_id for one in reversed(item.assignments)}
+    ended = (one for one in item.assignments if one.state in TERMINAL)
+    old = [one for one in ended if one.assignment_id != current[one.replica]]
+    old.sort(key=lambda one: (one.since_ms, one.epoch))
+    hidden = set() if with_all else {one.assignment_id for one in old[:-_OLD_REPLICAS]}
+    shown = tuple(one for one in item.assignments if one.assignment_id not in hidden)
+    render.table(*tables.assignments(replace(item, assignments=shown), _now_ms()))
+    if hidden:
+        render.say(f"to see older replicas ({len(hidden)} more):  stratoswarm inspect {item.name} -o wide")
 
 
 def _facts(item: WorkloadView) -> list[tuple[str, str]]:
@@ -170,14 +188,8 @@ def stop(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
 
 def _stop(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> None:
-    try:
+    with applications.suggest_app_option("stop", "stop all its workloads"):
         item = api.workloads.stop(name)
-    except NotFoundError as unknown:
-        if any(one.spec.app == name for one in api.workloads.list().items):
-            unknown.fields["instead"] = (
-                f"{name} is an app; to stop all its workloads:  stratoswarm stop --app {name}"
-            )
-        raise
     if not args.no_wait and not wait.is_over(item):
         limit = item.spec.stop_grace_s + wait.PLACE_S
         item = wait_until(

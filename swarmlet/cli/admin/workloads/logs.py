@@ -86,6 +86,11 @@ def logs(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             else "no workload or app was given to show logs for"
         )
         raise usage_error(detail, "stratoswarm logs NAME,  or  logs --app APP  for a whole app")
+    with applications.suggest_app_option("logs", "show the logs of all its workloads"):
+        return _show_workload(args, api, render)
+
+
+def _show_workload(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
     if args.previous:
         return _previous(args, api, render)

@@ -112,7 +112,8 @@ def restart(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         before = services.get(name)
         item = before and before.spec.together and api.workloads.get(before.workload_id)
         if not (before and item and item.version > before.version):  # else it restarts with another one
-            item = api.workloads.restart(name)
+            with applications.suggest_app_option("restart", "restart all its services"):
+                item = api.workloads.restart(name)
         _follow(item, args, api, render)
 
     return with_each([*args.workload, *services], renew, render)

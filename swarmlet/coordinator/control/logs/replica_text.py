@@ -37,12 +37,12 @@ async def text(
     if record is None:
         restarted = any(known.restarts for known in latest.values())
         detail = (
-            f"{row.spec.name} restarted on the same node, so its current log already includes the earlier"
-            " runs"
+            f"{row.spec.full_name} restarted on the same node, so its current log already includes the"
+            " earlier runs"
             if restarted
-            else f"no previous run of {row.spec.name} is recorded"
+            else f"no previous run of {row.spec.full_name} is recorded"
         )
-        raise invalid_request(detail, f"stratoswarm logs {row.spec.name}")
+        raise invalid_request(detail, f"stratoswarm logs {row.spec.full_name}")
     return _output(context, row, record, wanted._replace(follow=False))
 
 

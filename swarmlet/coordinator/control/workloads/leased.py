@@ -36,8 +36,8 @@ async def worker(context: Context, ref: str, replica: int | None) -> streams.Upg
 def _own(context: Context, ref: str) -> WorkloadRecord:
     row = lookup.workload(context, ref)
     if not row.spec.lease_s or row.created_by != context.actor:
-        detail = f"{row.spec.name} is not a workload that you started with lease_s"
-        raise invalid_request(detail, f"stratoswarm inspect {row.spec.name}")
+        detail = f"{row.spec.full_name} is not a workload that you started with lease_s"
+        raise invalid_request(detail, f"stratoswarm inspect {row.spec.full_name}")
     return row
 
 

@@ -66,7 +66,7 @@ async def submit(context: Context, ref: str, request: OneOffRequest) -> Workload
     spec = replace(
         _as_asked(await with_secrets(context.reader, service), request),
         **_SINGLE_RUN,
-        name=f"{service.name[:50]}-run-{workload_id[:6]}",
+        name=f"{service.own_name[:50]}-run-{workload_id[:6]}",
         constraints=(*service.constraints, *_node_constraint(cluster, row)),
         resources=Resources(gpus=service.resources.gpus),  # the service has taken the room of its limits
         pulled=service.pulled and replace(service.pulled, every="", since_ms=0),

@@ -57,7 +57,7 @@ async def download(context: Context, ref: str, request: OutputsRequest) -> Upgra
     if node is None or node.state in PAST or record.state is AssignmentState.LOST:
         detail = "the node that stored them has left the cluster, or was lost before the task finished"
         raise error(Code.OUTPUTS_GONE, workload=name, detail=detail, hint=again)
-    await record_entry(context, record, row.spec.name, f"cp from {request.path}")
+    await record_entry(context, record, f"cp from {request.path}")
     task = f"{name}.{record.replica}" if row.wanted > 1 else name
     if is_leftover:
         target = OutputsTarget(name_leftovers(record.assignment_id), place_leftover(request.path), task)

@@ -83,11 +83,11 @@ def changeable(context: Context, ref: str, action: str) -> WorkloadRecord:
     """Return the requested workload, if its replicas can be exchanged."""
     row = lookup.workload(context, ref)
     if row.stopping:
-        raise error(Code.WORKLOAD_NOT_FOUND, name=f"{row.spec.name} any more: it was stopped")
+        raise error(Code.WORKLOAD_NOT_FOUND, name=f"{row.spec.full_name} any more: it was stopped")
     if ends_by_itself(row.spec):
-        name = shown_name(context.services.cluster, row.spec)
+        name = row.spec.full_name
         hint = f"to run the task again after it has finished, use  stratoswarm trigger {name}"
-        raise invalid_request(f"{row.spec.name} is a task, and cannot be {action}", hint)
+        raise invalid_request(f"{name} is a task, and cannot be {action}", hint)
     return row
 
 
@@ -108,11 +108,11 @@ async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:
             "one replica on every node that fits" if row.spec.mode is Mode.DAEMON else "at most one replica"
         )
         raise invalid_request(
-            f"{row.spec.name} has {limit}", f"to stop it, run:  stratoswarm stop {row.spec.name}"
+            f"{row.spec.full_name} has {limit}", f"to stop it, run:  stratoswarm stop {row.spec.full_name}"
         )
     if main := main_of(context.services.cluster, row):
-        name = shown_name(context.services.cluster, main.spec)
-        detail = f"{row.spec.own_name} is a sidecar, so it always has one replica per replica of {name}"
+        name = main.spec.full_name
+        detail = f"{row.spec.full_name} is a sidecar, so it always has one replica per replica of {name}"
         raise invalid_request(detail, f"stratoswarm scale {name}={replicas}")
     if replicas:
         _check_domains(context, row, row.spec, replicas)
@@ -149,9 +149,9 @@ async def exchange(  # noqa: PLR0913 - the version, and why it comes
     latest, next_version = context.services.cluster.latest(row.workload_id), row.rollout.next
     if row.spec.keeps_volumes and any(record.version == next_version for record in latest.values()):
         raise invalid_request(
-            f"an update of {row.spec.name} is unfinished: some replicas and their volumes are already at"
+            f"an update of {row.spec.full_name} is unfinished: some replicas and their volumes are already at"
             f" version {next_version}",
-            f"to update the remaining replicas now, run  stratoswarm update resume {row.spec.name}",
+            f"to update the remaining replicas now, run  stratoswarm update resume {row.spec.full_name}",
         )
     _check_domains(context, row, spec, spec.replicas)
     application = Dependencies(context.services.cluster, row.instance) if row.spec.together else None
@@ -212,7 +212,7 @@ async def steer(context: Context, ref: str, action: UpdateAction) -> WorkloadVie
             return resumed, row.version
         state = "is in progress" if action is UpdateAction.PAUSE else "is paused"
         raise invalid_request(
-            f"no update of {row.spec.name} {state}", f"stratoswarm update status {row.spec.name}"
+            f"no update of {row.spec.full_name} {state}", f"stratoswarm update status {row.spec.full_name}"
         )
 
     return await apply_decision(context, decide, row, context.intent(SteerRequest(action=action)))
@@ -239,20 +239,20 @@ async def trigger(context: Context, ref: str) -> WorkloadView:
     row = changeable(context, ref, "run on demand")
     schedule, cluster = row.spec.schedule, context.services.cluster
     if schedule is None:
-        detail = f"{row.spec.name} has no schedule: it runs all the time"
-        raise invalid_request(detail, f"stratoswarm restart {row.spec.name}")
+        detail = f"{row.spec.full_name} has no schedule: it runs all the time"
+        raise invalid_request(detail, f"stratoswarm restart {row.spec.full_name}")
     record = cluster.latest(row.workload_id).get(0)
     if record is not None and is_live(record):
         if record.node_uid == ELSEWHERE:
-            detail = f"{row.spec.name} is on a node that you may no longer use"
+            detail = f"{row.spec.full_name} is on a node that you may no longer use"
             raise invalid_request(
-                detail, f"to move it to one of your nodes:  stratoswarm restart {row.spec.name}"
+                detail, f"to move it to one of your nodes:  stratoswarm restart {row.spec.full_name}"
             )
         node = cluster.nodes.get(record.node_uid)
         is_running = record.state is AssignmentState.RUNNING and node is not None and node.state in ONLINE
         if is_running and schedule.overlap is Overlap.SKIP:
-            detail = f"{row.spec.name} is running now, and its schedule allows only one run at a time"
-            raise invalid_request(detail, f"stratoswarm logs -f {row.spec.name}")
+            detail = f"{row.spec.full_name} is running now, and its schedule allows only one run at a time"
+            raise invalid_request(detail, f"stratoswarm logs -f {row.spec.full_name}")
 
     def decide(row: WorkloadRecord) -> tuple[Rollout, int]:
         # The name of a run is its second, and a run may have begun in this second already.
@@ -276,7 +276,8 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
     target = lookup.member_named(context, request.node)
     if row.spec.together:
         detail = (
-            f"{row.spec.name} runs on one node with the rest of {row.spec.app}, and cannot move separately"
+            f"{row.spec.full_name} runs on one node with the rest of {row.spec.app}, and cannot move"
+            " separately"
         )
         hint = _how_to_move(context, "the whole app", row.spec.app, target.name)
         raise invalid_request(detail, hint)
@@ -284,7 +285,7 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
     record = cluster.latest(row.workload_id).get(replica)
     if (record is None and not stays(row)) or (record and record.node_uid == target.node_uid):
         raise invalid_request(
-            f"replica {replica} of {row.spec.name} is already on {target.name}", "nothing needs to move"
+            f"replica {replica} of {row.spec.full_name} is already on {target.name}", "nothing needs to move"
         )
     place = cluster.groups.find(target.node_uid)
     facts = facts_of(target) if place is None else place[1].facts
@@ -292,10 +293,10 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
     if refusal is not None:
         is_pinned = unmet(demand_of(row.spec).constraints, target) is not None
         hint = "remove that constraint and deploy again, or " * is_pinned + "choose another node"
-        raise invalid_request(f"{target.name} cannot run {row.spec.name}: {refusal.reason}", hint)
+        raise invalid_request(f"{target.name} cannot run {row.spec.full_name}: {refusal.reason}", hint)
     home = home_of(cluster, row, replica)
     if home is not None and not request.leave_volumes:
-        hint = _how_to_move(context, "the data too", row.spec.name, target.name)
+        hint = _how_to_move(context, "the data too", row.spec.full_name, target.name)
         raise volumes.left_behind(home, [(row, replica)], hint)
     node = None if record is None else cluster.nodes.get(record.node_uid)
     # A replica with volumes that waits for its node, or is away with it, needs only a node to start on.
@@ -315,14 +316,14 @@ def replica_to_move(row: WorkloadRecord, replica: int | None) -> int:
     """Return the number of the replica to move: the named one, or the only one."""
     if row.spec.mode is Mode.DAEMON:
         raise invalid_request(
-            f"{row.spec.name} has a replica on every node that fits", "nothing needs to move"
+            f"{row.spec.full_name} has a replica on every node that fits", "nothing needs to move"
         )
     if replica is None and len(row.numbers) == 1:
         replica = row.numbers[0]
     if replica is None or replica not in row.numbers:
         numbers = ", ".join(map(str, row.numbers[:20]))
         raise invalid_request(
-            f"{row.spec.name} has the replicas {numbers}: choose which one to move", "--replica N"
+            f"{row.spec.full_name} has the replicas {numbers}: choose which one to move", "--replica N"
         )
     return replica
 

@@ -85,7 +85,7 @@ async def execute(context: Context, ref: str, request: ExecRequest) -> Upgrade:
     row = _entered(context, ref)
     record = running(context, row, request.replica)
     # A command line may hold a secret: its first word and its length say enough.
-    await record_entry(context, record, row.spec.name, request.command[0], len(request.command))
+    await record_entry(context, record, request.command[0], len(request.command))
     size = None if request.terminal is None else (request.terminal[0], request.terminal[1])
     target = CommandTarget(record.assignment_id, request.command, size)
     return Upgrade(_opened(context, row, record, target), ends_with_caller=True)
@@ -95,10 +95,10 @@ async def attach(context: Context, ref: str, request: AttachRequest) -> Upgrade:
     """Start the container of the sender's one-off task and connect to it, by ``model/exec_frames.py``."""
     row = _entered(context, ref)
     if not row.spec.one_off or row.created_by != context.actor:
-        hint = f"stratoswarm exec {row.spec.name} -- COMMAND"
-        raise invalid_request(f"{row.spec.name} is not a one-off task that you started", hint)
+        hint = f"stratoswarm exec {row.spec.full_name} -- COMMAND"
+        raise invalid_request(f"{row.spec.full_name} is not a one-off task that you started", hint)
     record = running(context, row, None)
-    await record_entry(context, record, row.spec.name, next(iter(row.spec.command), "its own command"))
+    await record_entry(context, record, next(iter(row.spec.command), "its own command"))
     rows, columns = request.terminal or (0, 0)
     target = CommandTarget(record.assignment_id, (), (rows, columns) if row.spec.one_off.terminal else None)
     return Upgrade(_opened(context, row, record, target), ends_with_caller=True)
@@ -108,16 +108,12 @@ async def files(context: Context, ref: str, request: FilesRequest) -> Upgrade:
     """Copy files into a replica or out of it, as archives."""
     row = _entered(context, ref)
     record = running(context, row, request.replica)
-    await record_entry(
-        context, record, row.spec.name, f"cp {'to' if request.into else 'from'} {request.path}"
-    )
+    await record_entry(context, record, f"cp {'to' if request.into else 'from'} {request.path}")
     target = FilesTarget(record.assignment_id, request.path, request.into)
     return Upgrade(_opened(context, row, record, target), ends_with_caller=True)
 
 
-async def record_entry(
-    context: Context, record: AssignmentRecord, name: str, program: str, words: int = 0
-) -> None:
+async def record_entry(context: Context, record: AssignmentRecord, program: str, words: int = 0) -> None:
     """Record who enters a replica, before the user enters it."""
     spec = context.services.cluster.workloads[record.workload_id].spec
     refuse_offsite(context.access, [spec])
@@ -129,7 +125,7 @@ async def record_entry(
         at_ms=context.services.clock.wall_ms(),
         actor=context.actor,
         workload_id=record.workload_id,
-        name=name,
+        name=spec.full_name,
         replica=record.replica,
         node=record.node_uid if node is None else node.name,
         program=program[:255],

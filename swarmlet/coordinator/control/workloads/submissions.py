@@ -152,8 +152,13 @@ async def run_again(context: Context, row: WorkloadRecord) -> WorkloadView:
     """
     services = context.services
     if row.spec.one_off:
-        hint = f"stratoswarm run --like {row.spec.one_off.of} -- COMMAND"
-        raise invalid_request(f"{row.spec.name} was a one-off task for a client that has disconnected", hint)
+        like = row.spec.one_off
+        holder = services.cluster.apps.find_holder(like.of) if like.app else None
+        service = f"{holder.app}/{holder.service}" if holder and holder.app == like.app else like.of
+        hint = f"stratoswarm run --like {service} -- COMMAND"
+        raise invalid_request(
+            f"{row.spec.full_name} was a one-off task for a client that has disconnected", hint
+        )
     (allowed,) = await permitted(context, [services.cluster.whole_spec(row.workload_id)], is_repeated=True)
     spec = await with_secrets(context.reader, allowed)
     services.publishing.refuse_taken([spec])

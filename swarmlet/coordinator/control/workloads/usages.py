@@ -10,6 +10,7 @@ import msgspec
 
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.state.names import shown_name
 from swarmlet.errors import SwarmletError
 from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import UsageTarget
@@ -82,7 +83,7 @@ async def measure(context: Context, rows: Iterable[WorkloadRecord]) -> UsageList
             if replica is not None and row is not None:
                 items.append(
                     ReplicaUsage(
-                        workload=row.spec.name,
+                        workload=shown_name(cluster, row.spec),
                         replica=record.replica,
                         node=node,
                         assignment_id=record.assignment_id,

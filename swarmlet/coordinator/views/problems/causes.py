@@ -12,10 +12,13 @@ from swarmlet.model.brief_views import NodeRow
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.names import few
 from swarmlet.model.problems import AffectedWorkload, ProblemKind, ProblemView
+from swarmlet.model.rollout import describe_running
 from swarmlet.model.views import NodeName
 
 #: Nodes that go down within so many milliseconds of each other make one outage.
 OUTAGE_MS: Final = 300_000
+#: Updates of an app that fail within so many milliseconds of each other belong to one deployment.
+_TOGETHER_MS: Final = 5_000
 #: Most names in a sentence, and most values of a label that describe an outage.
 _NAMED: Final = 3
 #: Lower for what is worse.
@@ -23,7 +26,6 @@ RANKS: Final = {kind: rank for rank, kind in enumerate(ProblemKind)}
 #: The sentences for one subject and for several.
 _SENTENCES: Final = {
     ProblemKind.WORK_DOWN: ("{} is down", "{} are down"),
-    ProblemKind.UPDATE_FAILED: ("The update of {} failed",) * 2,
     ProblemKind.NODES_DOWN: ("{} is down", "{} are down"),
     ProblemKind.WORK_FAILED: ("{} has failed", "{} have failed"),
     ProblemKind.WORK_UNREACHABLE: ("{} cannot be reached",) * 2,
@@ -92,13 +94,10 @@ def _view(
     kind, nodes = group[0].kind, sorted((one.node for one in group if one.node), key=lambda node: node.name)
     is_away = kind in {ProblemKind.NODES_DOWN, ProblemKind.NODES_LATE}
     of_nodes = (workload for node in nodes if is_away for workload in stranded.get(node.node_uid, ()))
-    workloads = sorted(
-        {*of_nodes, *(one.workload for one in group if one.workload)},
-        key=lambda one: (one.running > 0, one.name),
-    )
+    workloads = _sort_workloads({*of_nodes, *(one.workload for one in group if one.workload)})
+    hindered = _sort_workloads({other for one in group for other in one.hindered}.difference(workloads))
     stops_work = kind is ProblemKind.NODES_DOWN and any(not one.running for one in workloads)
-    # The parts of an application that only wait for the failed one, or went back with it, quote its reason.
-    main = min(group, key=lambda one: (bool(one.cause.other), not one.cause.code, len(one.detail)))
+    main = _describe_deployment(group) if kind is ProblemKind.UPDATE_FAILED else _choose_main(group)
     if with_data := [one for one in group if one.has_data]:
         more = [f"{len(with_data) - _NAMED} more nodes have data"] * (len(with_data) > _NAMED)
         main = with_data[0]._replace(detail="; ".join((*(one.detail for one in with_data[:_NAMED]), *more)))
@@ -112,7 +111,7 @@ def _view(
         next_step=main.next_step,
         since_ms=group[0].since_ms,
         nodes=tuple(NodeName(node.node_uid, node.name, node.state) for node in nodes),
-        workloads=tuple(workloads),
+        workloads=(*workloads, *hindered),
         dismissed_by=dismissal.actor if dismissal else "",
         dismissed_ms=dismissal.at_ms if dismissal else None,
         cause=main.cause,
@@ -121,11 +120,34 @@ def _view(
     )
 
 
+def _sort_workloads(workloads: Iterable[AffectedWorkload]) -> list[AffectedWorkload]:
+    return sorted(workloads, key=lambda one: (one.running > 0, one.name))
+
+
+def _choose_main(symptoms: Iterable[Symptom]) -> Symptom:
+    """Return the symptom with the cause; parts that wait for it, or went back with it, quote its reason."""
+    return min(symptoms, key=lambda one: (bool(one.cause.other), not one.cause.code, len(one.detail)))
+
+
+def _describe_deployment(group: Sequence[Symptom]) -> Symptom:
+    """Return the symptom that explains an app's latest failed update, with what each service runs now."""
+    updates = [one for one in group if not one.is_job] or group
+    last_ms = max(one.since_ms or 0 for one in updates)
+    main = _choose_main(one for one in updates if last_ms - (one.since_ms or 0) <= _TOGETHER_MS)
+    # If a job or a new service has failed, all services that went back only quote its reason.
+    subject = main.group if main.cause.other else main.subject
+    serves = describe_running([one.running for one in group if one.running], subject)
+    job = next((one for one in group if one.is_job and one.subject == f"{subject}/{main.cause.other}"), main)
+    return main._replace(
+        summary=f"The update of {subject} failed",
+        detail="; ".join(filter(None, (main.detail, serves))),
+        next_step=job.next_step,
+    )
+
+
 def _summary(main: Symptom, nodes: Sequence[NodeRow], workloads: Sequence[AffectedWorkload]) -> str:
-    if main.summary and len(workloads) <= 1:
+    if main.summary and (len(workloads) <= 1 or main.kind is ProblemKind.UPDATE_FAILED):
         return main.summary
-    if main.kind is ProblemKind.UPDATE_FAILED and main.workload and not main.cause.other:
-        workloads = [main.workload]  # the others were only rolled back with it
     names = [one.name for one in nodes or workloads]
     subject = f"{len(names)} nodes" if len(nodes) > _NAMED else few(names, _NAMED)
     return _SENTENCES[main.kind][len(names) > 1].format(subject)

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.scheduling.daemons import combined_reason
 from swarmlet.coordinator.state.cluster_state import ClosedPorts, ClusterState
-from swarmlet.coordinator.state.names import is_replaced, shown_name
+from swarmlet.coordinator.state.names import is_replaced
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_live, is_well, was_in_place
 from swarmlet.coordinator.state.workload_status import WorkloadStatus, has_failed_update
 from swarmlet.coordinator.views.conditions import (
@@ -18,6 +17,7 @@ from swarmlet.coordinator.views.conditions import (
     is_unhealthy,
     why_looping,
 )
+from swarmlet.coordinator.views.failed_updates import explain_failed_update
 from swarmlet.coordinator.views.problems.after_restore import find_barred_version
 from swarmlet.coordinator.views.problems.symptoms import AWAY, Stranded, Symptom
 from swarmlet.coordinator.views.schedules import last_failure, missed_run
@@ -27,7 +27,7 @@ from swarmlet.model.names import few
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.problems import AffectedWorkload, ProblemKind
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.rollout import Obstacle, Phase, describe_running
+from swarmlet.model.rollout import Obstacle, Phase, Running
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState, WorkloadState
 from swarmlet.model.volumes import LOST
@@ -40,8 +40,6 @@ _RETRIES_MS: Final = 30_000
 #: The start of the group of workloads that one node has interrupted.
 ON_NODE: Final = "on-node:"
 _QUIET: Final = frozenset({WorkloadState.SUCCEEDED, WorkloadState.STOPPED, WorkloadState.STOPPING})
-#: The problems that a missing part of an application causes in the other parts.
-_KNOCK_ON: Final = frozenset({ProblemKind.WORK_DOWN, ProblemKind.WORK_AILING, ProblemKind.WORK_UNREACHABLE})
 #: The causes that come from nodes in contact, so that no outage explains them.
 _OF_PRESENT: Final = frozenset({CauseKind.NO_NAMES, CauseKind.NOT_LISTENING})
 _BLOCKED: Final = "The update of {} is blocked"
@@ -60,7 +58,6 @@ class _Trouble(NamedTuple):
 
 
 def of_addresses(
-    cluster: ClusterState,
     row: WorkloadRecord,
     status: WorkloadStatus,
     broken: Iterable[tuple[str, str]],
@@ -69,7 +66,7 @@ def of_addresses(
     """Yield a symptom for each address, with its reason, that does not lead to a workload that runs."""
     if status.state is not WorkloadState.RUNNING or now_ms - status.since_ms < LISTEN_MS:
         return
-    workload = _affected(cluster, row, status)
+    workload = _affected(row, status)
     for address, why in dict(broken).items():
         yield Symptom(
             f"address:{row.workload_id}:{address}",
@@ -87,7 +84,7 @@ def of_unplaced(
     """Yield what a daemon lacks on nodes that have no replica, unless its ``own`` symptoms say so."""
     if not status.unplaced:
         return
-    workload, key = _affected(cluster, row, status), f"unplaced:{row.workload_id}"
+    workload, key = _affected(row, status), f"unplaced:{row.workload_id}"
     if away := frozenset(uid for uid in status.unplaced if cluster.nodes[uid].state in AWAY):
         yield Stranded(workload, away)
     is_reason = status.state is WorkloadState.PENDING or status.cause.code == LOST
@@ -103,7 +100,7 @@ def of_workload(
     """Yield the symptoms of a workload, unless somebody has stopped or replaced it."""
     if row.stopping or is_replaced(cluster, row):
         return
-    workload = _affected(cluster, row, status)
+    workload = _affected(row, status)
     failed = row.rollout.failed if has_failed_update(row) else None  # the cause for that version's replicas
     if failed is not None:  # also after the version that came back has run to its end
         yield _of_update(cluster, row, workload)
@@ -201,28 +198,9 @@ def is_starting(status: WorkloadStatus, now_ms: int) -> bool:
     return is_new or status.state is WorkloadState.STARTING
 
 
-def with_outages(cluster: ClusterState, found: Sequence[Symptom | Stranded]) -> Iterator[Symptom | Stranded]:
-    """Blame a node that is away for the troubles of an application that has lost a whole service with it."""
-
-    def app_of(workload: AffectedWorkload | None) -> str:
-        row = cluster.workloads.get(workload.workload_id) if workload else None
-        return row.spec.app if row else ""
-
-    lost = defaultdict[str, list[Stranded]](list)
-    for one in found:
-        if isinstance(one, Stranded) and not one.workload.running and (app := app_of(one.workload)):
-            lost[app].append(one)
-    for one in found:
-        others = (
-            lost.get(app_of(one.workload), ()) if isinstance(one, Symptom) and one.kind in _KNOCK_ON else ()
-        )
-        uids = frozenset(uid for other in others if other.workload != one.workload for uid in other.node_uids)
-        yield Stranded(one.workload, uids) if uids and one.workload else one
-
-
-def _affected(cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus) -> AffectedWorkload:
+def _affected(row: WorkloadRecord, status: WorkloadStatus) -> AffectedWorkload:
     wanted = row.wanted + len(status.unplaced)
-    return AffectedWorkload(row.workload_id, shown_name(cluster, row.spec), status.running, wanted)
+    return AffectedWorkload(row.workload_id, row.spec.full_name, status.running, wanted)
 
 
 def _is_away(cluster: ClusterState, record: AssignmentRecord) -> bool:
@@ -234,17 +212,17 @@ def _of_update(cluster: ClusterState, row: WorkloadRecord, workload: AffectedWor
     rollout, records = row.rollout, cluster.latest(row.workload_id).values()
     versions = [one.version for one in records if is_well(one, row.spec, cluster.nodes.get(one.node_uid))]
     has_gone_back = versions and row.version != rollout.failed
-    serves = f"; {describe_running(versions, row.version, row.wanted)}" if has_gone_back else ""
     culprit = cause_of(rollout).other
     return Symptom(
         f"update:{row.workload_id}:{rollout.failed}",
         ProblemKind.UPDATE_FAILED,
         row.spec.app or row.workload_id,
-        rollout.reason + serves,
+        explain_failed_update(cluster, row),
         f"stratoswarm why {row.spec.app}/{culprit}" if culprit else f"{_LOGS} --previous {workload.name}",
         rollout.since_ms,
         workload=workload,
         cause=cause_of(rollout),
+        running=Running(workload.name, tuple(versions), row.version, row.wanted) if has_gone_back else None,
     )
 
 

@@ -15,6 +15,7 @@ from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.node_conditions import advice, explain, is_ill
 from swarmlet.model.notes import Note
 from swarmlet.model.problems import AffectedWorkload, ProblemKind
+from swarmlet.model.rollout import Running
 
 #: The problems of nodes that are out of contact.
 AWAY: Final = {NodeState.DOWN: ProblemKind.NODES_DOWN, NodeState.SUSPECT: ProblemKind.NODES_LATE}
@@ -36,6 +37,9 @@ class Symptom(NamedTuple):
         cause: ``detail`` as data.
         has_data: Whether its node is down with data of applications, which ``detail`` names.
         note: The first part of the key of its note.
+        running: What its workload runs after a failed update, if that was rolled back.
+        hindered: The workloads that cannot start because of it.
+        is_job: Whether it is the failure of a job that made an update fail.
     """
 
     key: str
@@ -50,6 +54,9 @@ class Symptom(NamedTuple):
     cause: Cause = NO_CAUSE
     has_data: bool = False
     note: str = ""
+    running: Running | None = None
+    hindered: tuple[AffectedWorkload, ...] = ()
+    is_job: bool = False
 
     @property
     def subject(self) -> str:
