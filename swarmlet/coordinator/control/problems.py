@@ -17,8 +17,8 @@ from swarmlet.coordinator.host.own_address import KnownAddress
 from swarmlet.coordinator.store import dismissals, version_history
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import DismissProblem, ExpireDismissals
-from swarmlet.coordinator.views.problems import full_disks, knock_on, of_workloads, symptoms
-from swarmlet.coordinator.views.problems.causes import Problem, problems
+from swarmlet.coordinator.views.problems import full_disks, of_workloads, symptoms
+from swarmlet.coordinator.views.problems.causes import Problem, join_knock_ons, problems
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.brief_views import NodeRow
 from swarmlet.model.names import few
@@ -114,7 +114,7 @@ async def survey(context: Context) -> Survey:
     agent_of = context.services.cluster.agent_of
     found += (one for row in rows for one in symptoms.of_agent(row, agent_of(row.node_uid)))
     found = [*full_disks.add_notes(found, await context.services.notes())]
-    found += knock_on.join_knock_ons(context.services.cluster, await _of_workloads(context))
+    found += join_knock_ons(context.services.cluster, await _of_workloads(context))
     dismissed = {} if context.access.scope else await context.reader.read(dismissals.dismissals)
     return Survey(found, rows, dismissed)
 

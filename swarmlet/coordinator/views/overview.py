@@ -14,7 +14,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import error_of, is_replaced, losses
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.workload_status import has_failed_update, state_of
-from swarmlet.coordinator.views.failed_updates import explain_failed_update
+from swarmlet.coordinator.views.workloads import explain_failed_update
 from swarmlet.model.membership import PAST
 from swarmlet.model.notes import Note
 from swarmlet.model.offsite import OFFSITE_APP

@@ -15,7 +15,7 @@ from swarmlet.coordinator.sealing.copied_values import masked
 from swarmlet.coordinator.sealing.environment import shown_spec
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
-from swarmlet.coordinator.state.instances import is_renamed
+from swarmlet.coordinator.state.instances import is_renamed, list_members
 from swarmlet.coordinator.state.lost_volumes import loss_on, why_lost
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import is_live, was_in_place
@@ -26,20 +26,22 @@ from swarmlet.coordinator.state.workload_status import (
     workload_status,
 )
 from swarmlet.coordinator.views.conditions import shown_since_ms
-from swarmlet.coordinator.views.failed_updates import explain_failed_update
 from swarmlet.model.brief_views import PlaceRow, RunRow, UpdateRow, WorkloadRow
 from swarmlet.model.causes import NO_CAUSE, Cause, cause_of
 from swarmlet.model.coordinators import NO_ROOM
 from swarmlet.model.health import Health
 from swarmlet.model.membership import ONLINE, NodeState
+from swarmlet.model.names import few
 from swarmlet.model.records import AssignmentRecord, NodeRecord, VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Dropped, Phase, UpdateView, read
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.views import AssignmentView, PlacementView, WorkloadView
 from swarmlet.model.volumes import LOST
-from swarmlet.model.workload import OnPartition, WorkloadSpec
+from swarmlet.model.workload import OnPartition, WorkloadSpec, ends_by_itself
 
+#: Most services that a reason names.
+_NAMED = 8
 #: The scores of decisions are only in memory: decisions can be repeated, and nothing depends on the scores.
 _NOT_KEPT = (
     "the reason for this placement is no longer known: the coordinator keeps scores only until it restarts,"
@@ -241,6 +243,37 @@ def _why_taken_back(cluster: ClusterState, workload: WorkloadRecord) -> str:
     if not has_failed_update(workload) or rollout.failed == workload.version:
         return ""
     return f"version {rollout.failed} was rolled back: {explain_failed_update(cluster, workload)}"
+
+
+def explain_failed_update(cluster: ClusterState, row: WorkloadRecord) -> str:
+    """Return why the last update of a workload failed.
+
+    The stored reason also says which other services kept their new versions. Once one of those has changed,
+    the failure is taken from the app's revision, and the services that still have that revision are named.
+    """
+    reason, instance = row.rollout.reason, cluster.apps.instances.get(row.instance)
+    if instance is None or not has_failed_update(row):
+        return reason
+    prefix = "" if cause_of(row.rollout).other else f"{row.spec.own_name} failed: "
+    revisions = (one for one in cluster.apps.apps[instance.app_id].revisions[::-1] if one.failure)
+    revision = next((one for one in revisions if f"{prefix}{reason}".startswith(one.failure)), None)
+    if revision is None:
+        return reason
+    number = revision.target.revision
+    changed = [
+        other
+        for other in list_members(cluster, row.instance)
+        if revision.target.services.get(other.spec.own_name) == number and not ends_by_itself(other.spec)
+    ]
+    kept = [other for other in changed if instance.target.services.get(other.spec.own_name) == number]
+    # Those that went back with the deployment have a failed update, or did so without one.
+    if not any(
+        other not in kept and other.rollout.since_ms > revision.failed_ms and not has_failed_update(other)
+        for other in changed
+    ):
+        return reason
+    names = few(sorted(other.spec.full_name for other in kept), _NAMED)
+    return revision.failure.removeprefix(prefix) + (f"; {names} kept the new version" if kept else "")
 
 
 def _current_first(cluster: ClusterState, workload_id: str) -> list[AssignmentRecord]:

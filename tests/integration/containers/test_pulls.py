@@ -256,7 +256,7 @@ def test_the_status_of_the_cluster_warns_of_a_pull_that_went_back(
         version(hub, "two", works=False)
         assert world.stratoswarm("deploy", file, "--pull").returncode == 1
         status = world.stratoswarm("cluster", "status")
-        assert "the last update of web failed" in status.stderr
+        assert "the last update of shop/web failed" in status.stderr
         assert "to list them, run  stratoswarm problems" in status.stdout
         version(hub, "three")
         world.stratoswarm_ok("deploy", file, "--pull")

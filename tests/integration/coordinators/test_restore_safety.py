@@ -75,7 +75,7 @@ class Restorable(World):
         return [one["summary"] for one in self.ask("/v1/problems")["items"]]
 
     def await_barred(self) -> None:
-        told = ["db was updated after the cluster's backup"]
+        told = ["shop/db was updated after the cluster's backup"]
         eventually(lambda: self.list_problems() == told, "the problem", 30)
 
 

@@ -89,7 +89,8 @@ def test_a_file_is_deployed_updated_taken_back_and_pruned(cluster: World) -> Non
 
     failed = cluster.stratoswarm("deploy", shop(cluster, page="three", asked="nothing.html"))
     assert failed.returncode == 1, failed.stderr
-    assert "SWL-515: version 3 of web failed" in failed.stderr
+    assert "SWL-515: version 3 of shop/web failed" in failed.stderr
+    assert "last log lines of shop/web:" in failed.stderr
     assert "version 2 is still running" in failed.stderr
 
     named = cluster.stratoswarm("deploy", shop(cluster, page="two", more=""))

@@ -46,7 +46,7 @@ def test_an_old_dns_server_is_a_problem_until_the_advised_restart(tmp_path):
         settings.write_text("nameserver 192.0.2.2\n")
         joining = ["run"]
         start_agent()
-        advice = [("web uses an old DNS server on pi", "stratoswarm restart web")]
+        advice = [("shop/web uses an old DNS server on pi", "stratoswarm restart shop/web")]
         eventually(lambda: problems() == advice, "the problem")
         assert "from 192.0.2.1 to 192.0.2.2" in world.stratoswarm_ok("ps")
 

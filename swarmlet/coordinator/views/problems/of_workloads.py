@@ -17,10 +17,10 @@ from swarmlet.coordinator.views.conditions import (
     is_unhealthy,
     why_looping,
 )
-from swarmlet.coordinator.views.failed_updates import explain_failed_update
 from swarmlet.coordinator.views.problems.after_restore import find_barred_version
 from swarmlet.coordinator.views.problems.symptoms import AWAY, Stranded, Symptom
 from swarmlet.coordinator.views.schedules import last_failure, missed_run
+from swarmlet.coordinator.views.workloads import explain_failed_update
 from swarmlet.errors import Code
 from swarmlet.model.causes import CRASHES, NO_CAUSE, Cause, CauseKind, cause_of, is_unseen
 from swarmlet.model.names import few

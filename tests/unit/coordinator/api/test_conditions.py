@@ -232,7 +232,7 @@ async def test_a_node_that_is_down_does_not_hide_names_that_fail_on_another(tmp_
             await observe(client, key, State.RUNNING)
         await turn(client, client.uids[1:], NodeState.DOWN)
         client.services.network.put_report(client.uids[0], NetworkReport(workload_id, names=Names.FAILED))
-        assert await summaries(client) == ["nas is down", "web cannot reach other services"]
+        assert await summaries(client) == ["nas is down", "shop/web cannot reach other services"]
 
 
 async def test_a_failed_update_keeps_its_time_while_it_is_rolled_back(tmp_path, later) -> None:
@@ -255,7 +255,10 @@ async def test_names_that_do_not_work_on_a_node_are_a_problem_until_they_do(tmp_
     async with cluster(tmp_path) as client:
         (workload_id,) = await deploy(client, {**SERVICE, "name": "web"})
         await observe(client, (await replicas(client, workload_id))[0], State.RUNNING)
-        for names_cause, said in ((Names.FAILED, ["web cannot reach other services"]), (Names.EARLY, [])):
+        for names_cause, said in (
+            (Names.FAILED, ["shop/web cannot reach other services"]),
+            (Names.EARLY, []),
+        ):
             client.services.network.put_report(client.uids[0], NetworkReport(workload_id, names=names_cause))
             assert await summaries(client) == said
 
@@ -284,7 +287,7 @@ async def test_what_fails_for_want_of_a_node_is_part_of_the_problem_of_that_node
         (problem,) = await listed(client)
         assert (problem["summary"], [one["name"] for one in problem["workloads"]]) == (
             "nas is down",
-            ["db", "web"],
+            ["shop/db", "shop/web"],
         )
 
 
@@ -402,14 +405,14 @@ async def test_a_service_that_exits_with_0_is_rolled_back_if_the_version_before_
                 for record in filter(is_live, [*state.latest(workload_id).values()]):
                     end = State.STOPPED if record.stop else State.SUCCEEDED
                     await observe(client, record.assignment_id, end, exit_code=0)
-        assert await summaries(client) == ["The update of worker failed"] * (version == 1)
+        assert await summaries(client) == ["The update of shop/worker failed"] * (version == 1)
 
 
 async def test_a_label_to_spread_by_that_no_node_has_is_noted(tmp_path) -> None:
     async with cluster(tmp_path) as client:
         await deploy(client, {**SERVICE, "name": "web", "replicas": 2, "spread_by": ["name", "rakc"]})
         (note,) = spread_notes(client.parts.cluster)
-        assert (note.summary, note.detail) == ("web cannot be spread by rakc", "no node has that label")
+        assert (note.summary, note.detail) == ("shop/web cannot be spread by rakc", "no node has that label")
 
 
 def test_a_failed_update_names_the_service_that_caused_it() -> None:
@@ -441,7 +444,7 @@ async def test_a_name_is_a_problem_if_the_port_in_its_deploy_file_is_closed(tmp_
         _, checks = checks_of(client)
         await client.parts.until(lambda: state.listening.get(key) is False)
         later(25)
-        assert await summaries(client) == ["db cannot be reached"]
+        assert await summaries(client) == ["shop/db cannot be reached"]
         assert await minutes_so_far(client) is None  # it was running before the checks began
         network.put_report(client.uids[0], NetworkReport(db, ready={key: (5432,)}))
         await client.parts.until(lambda: state.listening[key])

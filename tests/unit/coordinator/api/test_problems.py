@@ -152,7 +152,7 @@ async def test_an_update_that_was_taken_back_is_a_problem_until_the_next_one(tmp
         await client.parts.observe(new, AssignmentState.FAILED, exit_code=1, reason="exit code 1")
         await client.parts.until(lambda: client.parts.cluster.workloads[workload_id].version == 1)
         (problem,) = await listed(client)
-        assert problem["summary"] == "The update of work failed"
+        assert problem["summary"] == "The update of shop/work failed"
         assert problem["detail"].endswith("exit code 1; version 1 is still running")
         assert b"\nstratoswarm_updates_failed 1" in (await client.ask("GET", "/v1/metrics"))[1]
         await deploy("3")

@@ -202,9 +202,9 @@ async def test_a_failed_update_is_in_the_versions_the_sentences_and_the_events(t
         assert told == ["deployed", "restarted", "deployed", "failed", "update-failed"]
         assert events.after(0, 99) == ()
         await parts.until(lambda: not parts.cluster.workloads[workload_id].rollout.active)
-        assert await summaries(client) == ["The update of web failed", "web keeps restarting"]
+        assert await summaries(client) == ["The update of shop/web failed", "shop/web keeps restarting"]
         await deploy(client, **setting)
-        assert await summaries(client) == ["web keeps restarting"]  # the first version has just done so
+        assert await summaries(client) == ["shop/web keeps restarting"]  # the first version has just done so
         assert (await versions(client))[0] == failed
         assert parts.cluster.workloads[workload_id].wanted == setting.get("replicas", 1)
 

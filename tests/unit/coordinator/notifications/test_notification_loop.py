@@ -232,12 +232,12 @@ async def test_failed_updates_of_a_service_that_is_then_stopped_are_closed_by_on
         for version in (3, 0):
             await observe(client, new, AssignmentState.FAILED, exit_code=1, reason="exit code 1")
             await client.parts.until(lambda: not client.parts.cluster.workloads[workload_id].rollout.active)
-            assert await home.titles(20) == ["The update of web failed"]
+            assert await home.titles(20) == ["The update of shop/web failed"]
             if version:
                 await deploy(client, {**WEB, "command": ["third"], "update": {"order": "start-first"}})
                 (new,) = await replicas(client, workload_id, version=version)
         await client.ask("POST", "/v1/workloads/web/stop", {})
-        assert await home.titles(90) == ["Closed: The update of web failed"]
+        assert await home.titles(90) == ["Closed: The update of shop/web failed"]
 
 
 async def test_a_broken_domain_is_one_message_and_not_over_while_its_node_is_down(opened) -> None:

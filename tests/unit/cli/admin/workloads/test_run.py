@@ -316,16 +316,14 @@ def test_many_replicas_are_counted_by_node_and_not_listed() -> None:
 def test_one_that_is_not_there_keeps_no_other_from_being_stopped(capsys: pytest.CaptureFixture[str]) -> None:
     class Picky(Coordinator):
         def change(self, _kind: type[Any], _method: str, path: str, _body: Any = None) -> Any:
+            if "nosuch-app" in path:
+                raise error("SWL-504", name="nosuch-app", app="nosuch-app")
             if "nosuch" in path:
                 raise error("SWL-504", name="nosuch")
             return self.item
 
-        def get(self, kind: type[Any], _path: str, **_: str) -> Any:
-            return kind(items=(self.item,))
-
     args, _ = parse(build(), ("stop", "nosuch", "nosuch-app", "lamp"))
-    spec = msgspec.structs.replace(RUNNING.spec, app="nosuch-app")
-    item = msgspec.structs.replace(RUNNING, state=WorkloadState.STOPPED, spec=spec)
+    item = msgspec.structs.replace(RUNNING, state=WorkloadState.STOPPED)
     assert args.run(args, Picky(item), Renderer(color=False)) == Exit.NOT_FOUND
     printed = capsys.readouterr()
     assert printed.out == "lamp\n"

@@ -232,7 +232,7 @@ async def test_a_replica_goes_where_it_is_sent_if_that_node_can_take_it(tmp_path
         await client.parts.join("other")
         status, answer = await client.ask("POST", "/v1/workloads/web/migrate", {"node": "other"})
         assert status == 400
-        assert "other cannot run web" in answer["error"]["what"]
+        assert "other cannot run shop/web" in answer["error"]["what"]
         assert (await client.ask("POST", "/v1/workloads/web/migrate", {"node": "next"}))[0] == 200
         await placed(client, "web", 2)
         new = next(one for one in (await shown(client, "web"))["assignments"] if one["replica"] == 1)
@@ -255,7 +255,7 @@ async def test_the_audit_log_says_what_was_deployed_and_no_value_of_an_environme
         assert (deployed["action"], deployed["subject"]) == ("deploy", "shop")
         assert "submit=web job" in deployed["detail"]
         assert "count 3" in steered["detail"]
-        assert steered["called"] == "web" != steered["subject"]
+        assert steered["called"] == "shop/web" != steered["subject"]
         assert "hunter2" not in str(answer)
 
 
