@@ -11,6 +11,7 @@ from swarmlet.client.progress import End
 from swarmlet.coordinator.nodes.dispatcher import wanted
 from swarmlet.coordinator.scheduling.replica_steps import ImageNews
 from swarmlet.coordinator.scheduling.updates.rollout import go_back
+from swarmlet.coordinator.views.problems.causes import problems
 from swarmlet.model.causes import Cause, CauseKind
 from swarmlet.model.membership import Availability
 from swarmlet.model.rollout import Obstacle, Phase
@@ -236,7 +237,8 @@ def test_the_problem_of_a_failed_update_names_the_versions_that_run() -> None:
         fleet.tick()
     fleet.fetches["uid-a"] = DOWNLOADING
     fleet.run()
-    assert symptoms(fleet)[0].detail.endswith("; version 1 runs on 2 replicas, version 2 runs on 1 replica")
+    problem, *_ = problems(symptoms(fleet), [], {})
+    assert problem.view.detail.endswith("; version 1 runs on 2 replicas, version 2 runs on 1 replica")
 
 
 # ---- daemons that start after each other
