@@ -299,6 +299,11 @@ class Runner:
         activities = self._activities.items()
         return {key.assignment_id: activity.run for key, activity in activities if activity.run is not None}
 
+    def find_run(self, key: Key) -> Run | None:
+        """Return the run of a replica, if it runs."""
+        activity = self._activities.get(key)
+        return activity.run if activity else None
+
     async def without_secrets(self, assignment_id: str, printed: str, command: Sequence[str]) -> str:
         """Return what a command has printed in a replica, without the secrets of either."""
         for key, activity in self._activities.items():

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from msgspec.structs import replace
@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.store.results import Result
-from swarmlet.link.network_messages import NetworkReport
+from swarmlet.link.network_messages import NetworkReport, Row
 from swarmlet.model.network_spec import PodNetwork, Service, ServicePort
 from swarmlet.model.people import Granted, PrincipalKind, PrincipalRecord
 from swarmlet.model.records import WorkloadRecord
@@ -53,6 +53,13 @@ class Named:
         self.cluster = ClusterState(CLUSTER, **options)
         self.cluster.people.put(people)
         self.state = NetworkState(self.cluster)
+        self._sections: dict[str, dict[str, Mapping[str, Row]]] = {}
+
+    def table_of(self, name: str) -> dict[str, Row]:
+        """Return the table that a node has after all changes so far."""
+        changes = self.state.take_changes(name)
+        self._sections[name] = {**({} if changes.is_whole else self._sections[name]), **changes.sections}
+        return {key: row for rows in self._sections[name].values() for key, row in rows.items()}
 
     def node(self, name: str, **given: Any) -> bool:
         """Add or change a node; return whether that is news for the tables."""

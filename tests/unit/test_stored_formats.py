@@ -416,7 +416,7 @@ def test_a_node_knows_its_names_ports_and_service_addresses() -> None:
     member = Member("w", "shop", serves=True, barred=("h",), unready=True, service_links=True)
     assert table.members == {"w": member}
     assert table.routes == {"shop": {route.service: route for route in routes}}
-    assert table.node_ports == [NodePort("w", Port(port=80, publish=8080, proxy_protocol=True))]
+    assert table.node_ports == {"w": [NodePort("w", Port(port=80, publish=8080, proxy_protocol=True))]}
     assert table.addresses == {"shop": {"shop-db": "10.89.0.254"}}
 
 

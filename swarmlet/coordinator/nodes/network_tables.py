@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 import msgspec
@@ -12,7 +12,7 @@ from swarmlet._native import Permits
 from swarmlet.coordinator.nodes.connections import Handler, Peer
 from swarmlet.coordinator.nodes.session import Phase
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.network_state import NetworkState
+from swarmlet.coordinator.state.network_state import NetworkState, TableChanges
 from swarmlet.link.network_messages import MOST_NEIGHBOURS, NetworkHello, NetworkReport, NetworkRows, Row
 
 #: The bytes of a message with several rows: a frame holds 16,384 values, and a port may take one byte.
@@ -28,15 +28,44 @@ class _Sent:
     """The table that a node has from one connection; a row of ``None`` has an unknown content."""
 
     def __init__(self) -> None:
-        self.rows: dict[str, Row | None] = {}
+        self._rows: dict[str, Row | None] = {}
+        #: The keys of each section of the table that the node should have.
+        self._sections: dict[str, tuple[str, ...]] = {}
+        #: The rows in which that table differs; ``None`` for one that it lacks.
+        self._unsent: dict[str, Row | None] = {}
         self.version = -1
-        self.is_begun = self.is_whole = False
+        #: Whether the node has a table or should get one.
+        self.is_needed = False
+        self._is_begun = self._is_whole = False
 
-    def next_message(self, table: Mapping[str, Row]) -> NetworkRows | None:
-        """Return the next changes towards a table that fit into one message, if there are any."""
-        changes: dict[str, Row | None] = dict.fromkeys(self.rows.keys() - table.keys())
-        changes |= {key: row for key, row in table.items() if self.rows.get(key) != row}
-        if self.is_whole and not changes:
+    def put_known(self, keys: Iterable[str]) -> None:
+        """Record that the node has a table from an earlier connection, of which it keeps these rows."""
+        self.is_needed = True
+        for key in keys:
+            if key not in self._rows:
+                self._rows[key] = None
+                self._unsent.setdefault(key)
+
+    def put_changes(self, changes: TableChanges) -> None:
+        """Change the table that the node should have."""
+        replaced = [*(self._sections if changes.is_whole else changes.sections)]
+        wanted: dict[str, Row | None] = {
+            key: None for name in replaced for key in self._sections.pop(name, ())
+        }
+        for name, rows in changes.sections.items():
+            if rows:
+                self._sections[name], self.is_needed = (*rows,), True
+                wanted |= rows
+        for key, row in wanted.items():
+            if key in self._rows if row is None else self._rows.get(key) != row:
+                self._unsent[key] = row
+            else:
+                self._unsent.pop(key, None)
+
+    def next_message(self) -> NetworkRows | None:
+        """Return the next changes that fit into one message, if there are any."""
+        changes = self._unsent
+        if not self.is_needed or (self._is_whole and not changes):
             return None
         part: dict[str, Row | None] = {}
         room = _PART_BYTES
@@ -45,16 +74,17 @@ class _Sent:
             if room < 0 and part:
                 break
             part[key] = row
-        return NetworkRows(part, anew=not self.is_begun, more=len(part) < len(changes))
+        return NetworkRows(part, anew=not self._is_begun, more=len(part) < len(changes))
 
     def note(self, message: NetworkRows) -> None:
         """Record a message that was sent."""
-        self.is_begun, self.is_whole = True, not message.more
+        self._is_begun, self._is_whole = True, not message.more
         for key, row in message.rows.items():
+            del self._unsent[key]
             if row is None:
-                del self.rows[key]
+                del self._rows[key]
             else:
-                self.rows[key] = row
+                self._rows[key] = row
 
 
 class NetworkTables:
@@ -76,19 +106,20 @@ class NetworkTables:
 
     def send(self, peer: Peer) -> bool:
         """Send a member what it lacks of its table; return false when its connection has no room for all."""
-        sent = self._sent.get(peer)
-        if sent is not None and sent.version == self.state.version:
+        if self._peers.get(peer.node_uid) is not peer:  # the changes belong to the node's new connection
+            return False
+        if peer not in self._sent and peer.node_uid not in self.state.nodes():
             return True
-        table = self.state.table_of(peer.node_uid)
-        if sent is None:
-            if not table:
-                return True
-            sent = self._sent[peer] = _Sent()
-        while (message := sent.next_message(table)) is not None:
+        sent = self._sent.get(peer) or self._sent.setdefault(peer, _Sent())
+        if sent.version < 0:
+            self.state.unfollow_node(peer.node_uid)
+        if sent.version != self.state.version:
+            sent.put_changes(self.state.take_changes(peer.node_uid))
+            sent.version = self.state.version
+        while (message := sent.next_message()) is not None:
             if not peer.send(message):
                 return False
             sent.note(message)
-        sent.version = self.state.version
         return True
 
     def send_soon(self) -> None:
@@ -100,11 +131,12 @@ class NetworkTables:
 
     def closed(self, peer: Peer) -> None:
         """Forget a connection that ended."""
-        self._sent.pop(peer, None)
+        if self._sent.pop(peer, None) and self._peers.get(peer.node_uid) is peer:
+            self.state.unfollow_node(peer.node_uid)
 
     def _begin_round(self) -> None:
         self._is_due, self._is_sending, self._rest_s = False, True, 0.0
-        self._go_on([*{peer.node_uid for peer in self._sent} | self.state.nodes()])
+        self._go_on([*{peer.node_uid for peer in self._sent}.union(self.state.nodes())])
 
     def _go_on(self, waiting: list[str]) -> None:
         """Send some of the waiting nodes their changes, and the others in later turns of the event loop."""
@@ -125,7 +157,7 @@ class NetworkTables:
 
     async def _hello(self, peer: Peer, hello: NetworkHello) -> None:
         sent = self._sent.setdefault(peer, _Sent())
-        sent.rows = dict.fromkeys(uid[:64] for uid in hello.neighbours[:MOST_NEIGHBOURS]) | sent.rows
+        sent.put_known(uid[:64] for uid in hello.neighbours[:MOST_NEIGHBOURS])
         self.state.put_hello(peer.node_uid, hello)
         self.send_soon()
 

@@ -1,15 +1,16 @@
 """Keeps what nodes report of their names and ports, and makes the table of each node from it. Pure.
 
-Nothing of it is stored: nodes report it again to each coordinator.
+Nothing of it is stored: nodes report it again to each coordinator. A table has one section for each
+application on its node, and a change outdates only the sections of the applications that it concerns.
 """
 
 from __future__ import annotations
 
 import zlib
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from ipaddress import ip_address
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -33,12 +34,89 @@ from swarmlet.model.workload import MOST_PORTS
 _PORTS: Final = range(1, 65536)
 #: The most workloads in the row of a neighbour, which has to fit a message.
 _MOST_REACHED: Final = 2000
+#: The section of a table with the neighbours; no application has this name.
+_NEIGHBOURS: Final = "/"
+
+
+class TableChanges(NamedTuple):
+    """The new rows of some sections of a node's table; with ``is_whole`` the table has no other sections."""
+
+    sections: Mapping[str, Mapping[str, net.Row]]
+    is_whole: bool = False
 
 
 def opens_ports(cluster: ClusterState, node_uid: str) -> bool:
     """Return whether a node's owner allows published ports there, and the node has said hello."""
     node = cluster.nodes.get(node_uid)
     return node is not None and "ports" in node.capabilities and cluster.has_said_hello(node_uid)
+
+
+class _Places:
+    """Which applications run on which nodes, and where their sections are outdated.
+
+    Workloads that have ports and no names count as the application ``""``.
+    """
+
+    def __init__(self) -> None:
+        self._of_workload: dict[str, tuple[str, frozenset[str]]] = {}
+        self._nodes_of_app: dict[str, set[str]] = {}
+        #: The ids of the workloads on each node, by their applications.
+        self._on_node: dict[str, dict[str, set[str]]] = {}
+        #: The outdated applications of each node whose table is followed.
+        self._outdated: dict[str, set[str]] = {}
+
+    @property
+    def nodes(self) -> Collection[str]:
+        """The nodes that have a workload."""
+        return self._on_node.keys()
+
+    def list_apps(self, node_uid: str) -> Mapping[str, Collection[str]]:
+        """Return the applications on a node, each with the ids of its workloads there."""
+        return self._on_node.get(node_uid, {})
+
+    def put_workload(self, workload_id: str, app: str, nodes: frozenset[str]) -> None:
+        """Set the application and the nodes of a workload; without nodes it is forgotten."""
+        earlier_app, earlier = self._of_workload.pop(workload_id, (app, frozenset()))
+        staying = earlier & nodes if app == earlier_app else frozenset()
+        for node_uid in earlier - staying:
+            self._remove_workload(workload_id, earlier_app, node_uid)
+            self.outdate_on(node_uid, (earlier_app,))
+        for node_uid in nodes - staying:
+            self._on_node.setdefault(node_uid, {}).setdefault(app, set()).add(workload_id)
+            self._nodes_of_app.setdefault(app, set()).add(node_uid)
+        if nodes:
+            self._of_workload[workload_id] = app, nodes
+
+    def _remove_workload(self, workload_id: str, app: str, node_uid: str) -> None:
+        apps = self._on_node[node_uid]
+        apps[app].remove(workload_id)
+        if not apps[app]:
+            del apps[app]
+            self._nodes_of_app[app].remove(node_uid)
+        if not self._nodes_of_app[app]:
+            del self._nodes_of_app[app]
+        if not apps:
+            del self._on_node[node_uid]
+
+    def outdate_app(self, app: str) -> None:
+        """Mark an application as outdated on all of its nodes."""
+        for node_uid in self._outdated.keys() & self._nodes_of_app.get(app, ()):
+            self._outdated[node_uid].add(app)
+
+    def outdate_on(self, node_uid: str, apps: Iterable[str]) -> None:
+        """Mark applications as outdated on one node."""
+        if node_uid in self._outdated:
+            self._outdated[node_uid].update(apps)
+
+    def take_outdated(self, node_uid: str) -> set[str] | None:
+        """Return the applications of a node that were marked since the last call; ``None`` at the first."""
+        outdated = self._outdated.get(node_uid)
+        self._outdated[node_uid] = set()
+        return outdated
+
+    def unfollow_node(self, node_uid: str) -> None:
+        """Mark nothing for a node until the next :meth:`take_outdated`, which counts as the first."""
+        self._outdated.pop(node_uid, None)
 
 
 class NetworkState:
@@ -54,52 +132,60 @@ class NetworkState:
         self._ended: set[str] = set()
         #: The stopped workloads that may keep a path of a domain.
         self._stopped = stopped_claimants(cluster, cluster.workloads)
-        self._dashboard = cluster.dashboard
-        self._directory: ServiceDirectory | None = None
-        self._endpoints: dict[tuple[str, int | None, bool], list[net.Endpoint]] = {}
+        self._places = _Places()
+        #: The workloads whose replicas or reports have changed since the sections were last outdated.
+        self._changed: set[str] = set()
+        #: What the sections of each node were made for: the node itself, and the ports that replicas have.
+        self._made_for: dict[str, tuple[object, frozenset[int]]] = {}
+        self._offline = {uid for uid, node in cluster.nodes.items() if node.state not in ONLINE}
+        self._endpoints: dict[str, dict[tuple[int | None, bool], list[net.Endpoint]]] = {}
+        #: The ids of the workloads that each application finds from each node.
+        self._found: dict[str, dict[str, set[str]]] = {}
         self._reports: dict[str, dict[str, net.NetworkReport]] = {}
         self._addresses: dict[str, tuple[str, ...]] = {}
         self._neighbours: dict[str, set[str]] = {}
+        #: Who reaches whom.
+        self.directory = self._make_directory()
         for workload_id in cluster.workloads:
             self._put_workload(workload_id)
 
-    @property
-    def directory(self) -> ServiceDirectory:
-        """Who reaches whom."""
-        if self._directory is None:
-            scopes = acting_scopes(self._cluster.people.everybody())
-            self._directory = ServiceDirectory(
-                self._workloads.values(), scopes, self._ended, self._stopped, self._dashboard
-            )
-        return self._directory
+    def _make_directory(self) -> ServiceDirectory:
+        scopes, dashboard = acting_scopes(self._cluster.people.everybody()), self._cluster.dashboard
+        return ServiceDirectory(self._workloads.values(), scopes, self._ended, self._stopped, dashboard)
 
     # ---- changes
 
     def follow(self, result: Result) -> bool:
         """Apply the changes of a command; return whether they may concern a table."""
-        if self._dashboard != self._cluster.dashboard:  # its command changes nothing else
-            self._dashboard, self._directory = self._cluster.dashboard, None
-            self._outdate()
-            return True
-        if not (self._workloads or result.workloads):
-            return False
-        records = filter(None, map(self._cluster.assignments.get, result.assignments))
+        cluster, directory = self._cluster, self.directory
+        has_other_scopes = result.people and directory.scopes != acting_scopes(cluster.people.everybody())
+        if is_news := has_other_scopes or directory.dashboard != cluster.dashboard:
+            self.directory = self._make_directory()
+        records = filter(None, map(cluster.assignments.get, result.assignments))
         changed = {*result.workloads, *result.gone_workloads, *(record.workload_id for record in records)}
         concerned = [workload_id for workload_id in changed if self._put_workload(workload_id)]
-        if result.people:
-            self._directory = None
         if result.workloads or result.gone_workloads:
             self._follow_stopped(result.workloads)
-        has_node = any(uid in self._addresses or self._running_on(uid) for uid in result.nodes)
-        if is_news := bool(concerned or result.people or has_node):
-            self._outdate()
+        for node_uid in (*result.nodes, *result.gone_nodes):
+            self._follow_node(node_uid)
+        has_node = any(uid in self._addresses or uid in self._places.nodes for uid in result.nodes)
+        if is_news := bool(is_news or concerned or has_node or (result.people and self._workloads)):
+            self.version += 1
         return is_news
 
     def _follow_stopped(self, changed: Sequence[str]) -> None:
         """Update the stopped workloads that keep paths; no table has those."""
         stopped = stopped_claimants(self._cluster, {*changed, *(row.workload_id for row in self._stopped)})
         if stopped != self._stopped:
-            self._stopped, self._directory = stopped, None
+            self._stopped = stopped
+            self.directory.put_stopped(stopped)
+
+    def _follow_node(self, node_uid: str) -> None:
+        """Mark the workloads of a node as changed when it goes offline or returns."""
+        node = self._cluster.nodes.get(node_uid)
+        if (node is not None and node.state not in ONLINE) != (node_uid in self._offline):
+            self._offline ^= {node_uid}
+            self._changed.update(*self._places.list_apps(node_uid).values())
 
     def _put_workload(self, workload_id: str) -> bool:
         """Follow a workload; return whether it has names or ports, or had them."""
@@ -117,10 +203,14 @@ class NetworkState:
                     del reports[node_uid]
                 is_same = before and _named_by(before) == _named_by(row)
                 if not is_same or has_ended != had_ended:
-                    self._directory = None
+                    self.directory.put_workload(row, has_ended=has_ended)
+                self._places.put_workload(workload_id, app_of(row.spec), self._list_hosts(row))
+                self._changed.add(workload_id)
                 return True
         if before is not None:
-            self._directory = None
+            self.directory.drop_workload(workload_id)
+            self._places.put_workload(workload_id, "", frozenset())
+            self._changed.add(workload_id)
             del self._reports[workload_id]
         return before is not None
 
@@ -139,7 +229,8 @@ class NetworkState:
             printable(report.subnet, len("255.255.255.255/32")),
             printable(report.names, net.MOST_TEXT),
         )
-        self._outdate()
+        self._changed.add(row.workload_id)
+        self.version += 1
 
     def put_hello(self, node_uid: str, hello: net.NetworkHello) -> None:
         """Keep where a node listens for others, and whom it knows."""
@@ -150,7 +241,7 @@ class NetworkState:
         self._addresses[node_uid] = tuple(str(Address(host, hello.port)) for host in usable)
         self._neighbours.setdefault(node_uid, set()).clear()
         self._neighbours[node_uid].update(hello.neighbours[: net.MOST_NEIGHBOURS])
-        self._outdate()
+        self.version += 1
 
     def introduce(self, one: str, other: str) -> bool:
         """Let two nodes connect directly, if one listens for that; return whether that is news."""
@@ -161,12 +252,21 @@ class NetworkState:
             return False
         of_one.add(other)
         of_other.add(one)
-        self._outdate()
+        self.version += 1
         return True
 
-    def _outdate(self) -> None:
-        self.version += 1
-        self._endpoints.clear()
+    def _outdate_sections(self) -> None:
+        """Mark the sections that the last changes concern, and forget what was worked out for them."""
+        apps, callers = self.directory.take_changed_apps(), self.directory.callers
+        while self._changed:
+            workload_id = self._changed.pop()
+            self._endpoints.pop(workload_id, None)
+            apps.update(callers.get(workload_id, ()))
+            if row := self._workloads.get(workload_id):
+                apps.add(app_of(row.spec))
+        for app in apps:
+            self._places.outdate_app(app)
+            self._found.pop(app, None)
 
     # ---- questions
 
@@ -192,45 +292,81 @@ class NetworkState:
 
     def may_connect(self, node_uid: str, app: str, record: AssignmentRecord) -> bool:
         """Return whether a node runs a workload of an application that finds this replica."""
-        callers = (row for row in self._running_on(node_uid) if app_of(row.spec) == app)
+        callers = self._list_running(node_uid, app)
         is_found = any(record.workload_id in self.directory.reached_by(row) for row in callers)
         return is_found and record.node_uid != node_uid
 
     def serves_dashboard(self, node_uid: str) -> bool:
         """Return whether the dashboard has a domain, and a node runs the proxy."""
-        return bool(self._dashboard) and any(row.spec.proxy for row in self._running_on(node_uid))
+        return bool(self._cluster.dashboard) and net.PROXY_APP in self._places.list_apps(node_uid)
 
-    def nodes(self) -> set[str]:
+    def nodes(self) -> Collection[str]:
         """Return the nodes that may need a table."""
-        return set[str]().union(*map(self._nodes_of, self._workloads.values()))
+        return self._places.nodes
 
     def _nodes_of(self, row: WorkloadRecord) -> set[str]:
         return {*self._cluster.replicas(row.workload_id).homes, *row.rollout.reserved.values()}
 
-    def _running_on(self, node_uid: str) -> list[WorkloadRecord]:
-        """Return the workloads with names or ports on a node, also between two copies of a replica."""
-        if not self._workloads:
-            return []
-        cluster = self._cluster
-        ids = {record.workload_id for record in cluster.live_on(node_uid)}
-        ids |= {
-            key for key in cluster.rolling if node_uid in cluster.workloads[key].rollout.reserved.values()
-        }
-        return [self._workloads[key] for key in sorted(ids) if key in self._workloads]
+    def _list_hosts(self, row: WorkloadRecord) -> frozenset[str]:
+        """Return the nodes that run a workload, also between two copies of a replica."""
+        is_rolling = row.workload_id in self._cluster.rolling
+        return frozenset(self._nodes_of(row) if is_rolling else self._cluster.replicas(row.workload_id).homes)
+
+    def _list_running(self, node_uid: str, app: str) -> list[WorkloadRecord]:
+        """Return the workloads of an application on a node."""
+        return [self._workloads[key] for key in sorted(self._places.list_apps(node_uid).get(app, ()))]
 
     # ---- tables
 
-    def table_of(self, node_uid: str) -> dict[str, net.Row]:
-        """Return the rows for a node, by key; forget its neighbours with which it has nothing to do now."""
-        table: dict[str, net.Row] = {}
-        running = self._running_on(node_uid)
+    def take_changes(self, node_uid: str) -> TableChanges:
+        """Return the sections of a node's table that may have changed since the last call; all at the first.
+
+        The node loses the neighbours with which it has nothing to do now.
+        """
+        self._outdate_sections()
+        self._outdate_for_node(node_uid)
+        outdated = self._places.take_outdated(node_uid)
+        apps = self._places.list_apps(node_uid) if outdated is None else outdated
         backends: dict[str, tuple[net.Backend, ...]] = {}  # all namespaces have the same for a Service
+        sections = {app: self._make_section(node_uid, app, backends) for app in apps}
+        return TableChanges(sections | {_NEIGHBOURS: self._list_neighbours(node_uid)}, outdated is None)
+
+    def unfollow_node(self, node_uid: str) -> None:
+        """Collect no more changes for a node; the next :meth:`take_changes` returns its whole table."""
+        self._places.unfollow_node(node_uid)
+        self._made_for.pop(node_uid, None)
+
+    def _outdate_for_node(self, node_uid: str) -> None:
+        """Mark the sections that depend on what has changed of their node, which no command need tell."""
+        cluster, apps = self._cluster, self._places.list_apps(node_uid)
+        node, member = cluster.nodes.get(node_uid), cluster.groups.find(node_uid)
+        traits = (
+            node and replace(node, profile=replace(node.profile, volumes=())),
+            member and member[1].facts,
+            cluster.agents.get(node_uid),
+            self._find_proxy(node_uid) is None,
+        )
+        ports = cluster.usage(node_uid).ports
+        earlier_traits, earlier_ports = self._made_for.get(node_uid, (traits, ports))
+        self._made_for[node_uid] = traits, ports
+        if traits != earlier_traits:
+            self._places.outdate_on(node_uid, apps)
+        elif moved := ports ^ earlier_ports:
+            specs = ((app, self._workloads[key].spec) for app, ids in apps.items() for key in ids)
+            publishing = (app for app, spec in specs for port in spec.ports if port.publish in moved)
+            self._places.outdate_on(node_uid, publishing)
+
+    def _make_section(
+        self, node_uid: str, app: str, backends: dict[str, tuple[net.Backend, ...]]
+    ) -> dict[str, net.Row]:
+        """Return the rows of one application on a node, by key; ``backends`` keeps those of each service."""
+        table: dict[str, net.Row] = {}
+        running = self._list_running(node_uid, app)
         for row in filter(self.directory.is_member, running):
-            app, is_found = app_of(row.spec), row.workload_id in self.directory.callers
             table[row.workload_id] = net.Member(
                 row.workload_id,
                 app,
-                is_found,
+                row.workload_id in self.directory.callers,
                 (*self.directory.barred(row),),
                 row.workload_id in self.directory.with_unready,
                 bool(row.spec.pod and row.spec.pod.service_links),
@@ -241,11 +377,16 @@ class NetworkState:
                         backends[target.service] = self._backends(target, node_uid)
                     table[key] = _route(app, target, backends[target.service])
         table |= self._list_local_routes(node_uid, running)
-        if self.serves_dashboard(node_uid):
+        if app == net.PROXY_APP and self.serves_dashboard(node_uid):
             table[f"{net.PROXY_APP}/{DASHBOARD}"] = DASHBOARD_ROUTE
         if running and opens_ports(self._cluster, node_uid):
             for one in self._node_ports(node_uid, running):
                 table[f"{one.workload_id}:{one.port.publish}{'/udp' * one.port.is_udp}"] = one
+        return table
+
+    def _list_neighbours(self, node_uid: str) -> dict[str, net.Row]:
+        """Return the rows of a node's neighbours, and forget those with which it has nothing to do now."""
+        table: dict[str, net.Row] = {}
         for other in list(self._neighbours.get(node_uid, ())):
             if neighbour := self._neighbour(node_uid, other):
                 table[other] = neighbour
@@ -286,22 +427,26 @@ class NetworkState:
         )
 
     def _endpoints_of(self, backend: Backend) -> list[net.Endpoint]:
-        key = backend.row.workload_id, backend.replica, backend.unready
-        if key not in self._endpoints:
+        known = self._endpoints.setdefault(backend.row.workload_id, {})
+        if (key := (backend.replica, backend.unready)) not in known:
             every = (
                 net.Endpoint(one.assignment_id, one.node_uid, self.ports_of(one, unready=backend.unready))
                 for one in self.replicas_of(backend)
             )
-            self._endpoints[key] = [endpoint for endpoint in every if endpoint.ports != ()]
-        return self._endpoints[key]
+            known[key] = [endpoint for endpoint in every if endpoint.ports != ()]
+        return known[key]
+
+    def _find_proxy(self, node_uid: str) -> WorkloadRecord | None:
+        """Return the proxy for which a node opens the ports of the web."""
+        return next((row for row in self._list_running(node_uid, net.PROXY_APP) if not row.stopping), None)
 
     def _node_ports(self, node_uid: str, running: Sequence[WorkloadRecord]) -> Iterator[net.NodePort]:
         """Yield the ports that a node opens: those of the proxy, and published ones that nobody has there."""
-        needed = set(self._cluster.usage(node_uid).ports)
-        for row in [row for row in running if row.spec.proxy and not row.stopping][:1]:
-            for number in (net.HTTP_PORT, net.HTTPS_PORT):
-                needed.add(number)
-                yield net.NodePort(row.workload_id, Port(number, number, proxy_protocol=True))
+        needed = self._cluster.usage(node_uid).ports
+        if proxy := self._find_proxy(node_uid):
+            needed |= {net.HTTP_PORT, net.HTTPS_PORT}
+            for number in (net.HTTP_PORT, net.HTTPS_PORT) if proxy in running else ():
+                yield net.NodePort(proxy.workload_id, Port(number, number, proxy_protocol=True))
         member = self._cluster.groups.find(node_uid)
         if member is None or member[1].facts.here:
             return
@@ -333,9 +478,14 @@ class NetworkState:
 
     def _reached(self, caller_uid: str, node_uid: str) -> tuple[str, ...]:
         """Return the workloads on a node that those of another node find, as many as a message holds."""
-        found = set[str]().union(*map(self.directory.reached_by, self._running_on(caller_uid)))
-        ids = (row.workload_id for row in self._running_on(node_uid))
-        return tuple(islice((key for key in ids if key in found), _MOST_REACHED))
+        here, reached = self._places.list_apps(node_uid), set[str]()
+        for app in self._places.list_apps(caller_uid):
+            known = self._found.setdefault(app, {})
+            if caller_uid not in known:
+                callers = self._list_running(caller_uid, app)
+                known[caller_uid] = set[str]().union(*map(self.directory.reached_by, callers))
+            reached |= known[caller_uid]
+        return tuple(sorted(reached & set[str]().union(*here.values()))[:_MOST_REACHED])
 
 
 def _route(app: str, target: Target, backends: tuple[net.Backend, ...]) -> net.Route:

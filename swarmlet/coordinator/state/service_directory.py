@@ -8,9 +8,10 @@ No name leads from a workload that a limited person may enter to one that is hid
 
 from __future__ import annotations
 
+from bisect import insort
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from functools import cache, cached_property
+from functools import cached_property
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -90,11 +91,24 @@ def acting_scopes(people: Iterable[PrincipalRecord]) -> frozenset[str]:
     return frozenset(one.scope for one in acting if one.scope)
 
 
+class _Index(dict[str, list[WorkloadRecord]]):
+    """Workloads by some key, oldest first; a key goes with its last workload."""
+
+    def enter(self, key: str, row: WorkloadRecord) -> None:
+        insort(self.setdefault(key, []), row, key=_rank_by_age)
+
+    def leave(self, key: str, row: WorkloadRecord) -> None:
+        self[key] = [other for other in self[key] if other is not row]
+        if not self[key]:
+            del self[key]
+
+
 class ServiceDirectory:
     """The names of some workloads, for people who are limited to ``scopes``.
 
     The workloads whose ids are in ``ended`` keep their names within their application, and share none.
     Those of ``stopped`` keep only the paths of their domains. No workload gets the domain ``dashboard``.
+    After a change it works out anew only what the applications find that the change can concern.
     """
 
     def __init__(
@@ -105,67 +119,182 @@ class ServiceDirectory:
         stopped: Iterable[WorkloadRecord] = (),
         dashboard: str = "",
     ) -> None:
-        self._scopes = scopes
-        self._ended = ended
+        self.scopes, self.dashboard = scopes, dashboard
+        self._stopped = [*stopped]
+        self._rows: dict[str, WorkloadRecord] = {}
+        self._ended: set[str] = set()
         self._scopes_by_id: dict[str, frozenset[str]] = {}
-        self._members = defaultdict[str, list[WorkloadRecord]](list)
-        self._shared: list[tuple[WorkloadRecord, str, str]] = []
-        rows = sorted(workloads, key=lambda row: (row.created_ms, row.spec.name))
-        for row in rows:
-            if app := app_of(row.spec):
-                self._members[app].append(row)
-                self._shared += [(row, *name) for name in self._shared_by(row) if serves(row)]
-        #: The domains, each with its workloads.
-        self.sites: Sequence[Site] = [
-            site for site in sites_of(rows, ended, stopped) if site.domain.name != dashboard
-        ]
-        #: The workload that serves them, if there is one; a new proxy stops those before it.
-        self.proxies = [row for row in self._members.get(PROXY_APP, ()) if not row.stopping]
+        #: The workloads by their applications, by their names, and by the networks in which they have names.
+        self._members, self._namesakes, self._sharing = _Index(), _Index(), _Index()
+        #: The workloads that have domains, by their names.
+        self._claimants = _Index()
         #: The targets of each namespace for itself, and for the others by their scopes and by name.
         self._namespaces: dict[str, list[Target]] = {}
         self._across = defaultdict[frozenset[frozenset[str]], list[Target]](list)
         self._across_by_name: dict[str, Target] = {}
-        if any(row.spec.pod for row in rows):
-            self._add_namespaces()
-        self._reach_of = cache(self._reach)
+        self._with_unready: set[str] = set()
+        self._reaches: dict[str, Reach] = {}
+        #: The applications that find each workload, and the workloads that each application finds.
+        self._callers: dict[str, set[str]] = {}
+        self._called: dict[str, set[str]] = {}
+        #: The applications and networks whose workloads have changed since the last question.
+        self._touched_apps: set[str] = set()
+        self._touched_networks: set[str] = set()
+        #: The applications whose targets are missing in ``_callers``, and those for ``take_changed_apps``.
+        self._uncounted: set[str] = set()
+        self._changed: set[str] = set()
+        for row in workloads:
+            self.put_workload(row, has_ended=row.workload_id in ended)
 
-    def _add_namespaces(self) -> None:
-        from swarmlet.coordinator.state.namespace_targets import from_outside, namespace_targets  # noqa: PLC0415 - few clusters have any
+    # ---- changes
 
-        across: list[Target] = []
-        for app, members in self._members.items():
-            if any(row.spec.pod for row in members):
-                self._namespaces[app] = namespace_targets(app, members)
-                across += (from_outside(app, target) for target in self._namespaces[app])
+    def put_workload(self, row: WorkloadRecord, *, has_ended: bool = False) -> None:
+        """Add a workload, or replace the one with its id."""
+        self.drop_workload(row.workload_id)
+        self._rows[row.workload_id] = row
+        if has_ended:
+            self._ended.add(row.workload_id)
+        for index, key in self._list_entries(row):
+            index.enter(key, row)
+        self._touch_workload(row)
+
+    def drop_workload(self, workload_id: str) -> None:
+        """Remove a workload if it is here."""
+        if (row := self._rows.pop(workload_id, None)) is None:
+            return
+        self._touch_workload(row)
+        for index, key in self._list_entries(row):
+            index.leave(key, row)
+        self._ended.discard(workload_id)
+        self._scopes_by_id.pop(workload_id, None)
+
+    def put_stopped(self, stopped: Iterable[WorkloadRecord]) -> None:
+        """Replace the workloads that keep only the paths of their domains."""
+        self._stopped = [*stopped]
+        self._forget_sites()
+
+    def take_changed_apps(self) -> set[str]:
+        """Return the applications that find other targets, or are found otherwise, since the last call."""
+        self._count_callers()
+        changed, self._changed = self._changed, set()
+        return changed
+
+    def _list_entries(self, row: WorkloadRecord) -> Iterator[tuple[_Index, str]]:
+        """Yield each index that has a workload, with the key."""
+        yield self._namesakes, row.spec.name
+        if row.spec.domains:
+            yield self._claimants, row.spec.name
+        if app := app_of(row.spec):
+            yield self._members, app
+            yield from ((self._sharing, network) for network in dict(self._shared_by(row)))
+
+    def _touch_workload(self, row: WorkloadRecord) -> None:
+        """Note whom a workload concerns; the indexes have to list it."""
+        if row.spec.name in self._claimants:
+            self._forget_sites()
+        if app := app_of(row.spec):
+            self._touched_apps.add(app)
+            self._touched_networks.update(network for network, _ in self._shared_by(row) if serves(row))
+
+    def _forget_sites(self) -> None:
+        self._touched_apps.add(PROXY_APP)
+        for name in ("sites", "site_at", "brought"):
+            vars(self).pop(name, None)
+
+    def _forget_reaches(self) -> None:
+        """Forget what those applications find that the last changes concern."""
+        if not self._touched_apps:
+            return
+        apps, self._touched_apps = self._touched_apps, set()
+        if sum(map(self._update_namespace, apps)):
+            self._offer_namespaces()
+            apps.update(self._namespaces)
+        for network in self._touched_networks:
+            joined = (app_of(row.spec) for row in self._sharing.get(network, ()))
+            apps.update(joined if network else self._members)
+        self._touched_networks.clear()
+        for app in apps:
+            self._reaches.pop(app, None)
+        self._uncounted |= apps
+        self._changed |= apps
+
+    def _update_namespace(self, app: str) -> bool:
+        """Make the targets of an application with pods; return whether it has such targets, or had them."""
+        before, members = self._namespaces.pop(app, []), self._members.get(app, ())
+        self._with_unready -= _list_unready(before)
+        if any(row.spec.pod for row in members):
+            from swarmlet.coordinator.state.namespace_targets import namespace_targets  # noqa: PLC0415 - few clusters have any
+
+            self._namespaces[app] = namespace_targets(app, members)
+            self._with_unready |= _list_unready(self._namespaces[app])
+        return bool(before or self._namespaces.get(app))
+
+    def _offer_namespaces(self) -> None:
+        """List the targets of all namespaces as the others have them."""
+        from swarmlet.coordinator.state.namespace_targets import from_outside  # noqa: PLC0415 - few clusters have any
+
+        across = (from_outside(app, one) for app, own in sorted(self._namespaces.items()) for one in own)
+        self._across.clear()
+        self._across_by_name.clear()
         for target in sorted(across, key=lambda one: (one.kind is TargetKind.REPLICA, one.row.created_ms)):
             self._across[frozenset(self._borders(target))].append(target)
             self._across_by_name |= dict.fromkeys(target.names, target)
 
+    def _count_callers(self) -> None:
+        """Enter the targets of the applications that changed; the first and the last caller are changes."""
+        self._forget_reaches()
+        while self._uncounted:
+            app = self._uncounted.pop()
+            found = {key for target in self.reach_of(app).targets.values() for key in target.workload_ids}
+            for key in found ^ self._called.pop(app, set()):
+                was_found = key in self._callers
+                if callers := self._callers.pop(key, set()) ^ {app}:
+                    self._callers[key] = callers
+                if was_found != bool(callers) and key in self._rows:
+                    self._changed.add(app_of(self._rows[key].spec))
+            if found:
+                self._called[app] = found
+
+    # ---- questions
+
     def reach_of(self, app: str) -> Reach:
         """Return what an application finds."""
-        return self._reach_of(app) if app in self._members else _NOTHING
+        self._forget_reaches()
+        if app in self._members and app not in self._reaches:
+            self._reaches[app] = self._reach(app)
+        return self._reaches.get(app, _NOTHING)
 
     def service(self, full_name: str) -> Target | None:
         """Return a Service of Kubernetes that selects a workload."""
+        self._forget_reaches()
         target = self._across_by_name.get(full_name)
         return target if target and target.kind is TargetKind.SERVICE else None
 
     def services_of(self, row: WorkloadRecord) -> list[Target]:
         """Return the Services of Kubernetes that select a workload."""
+        self._forget_reaches()
         targets = self._namespaces.get(app_of(row.spec), ())
         return [
             one for one in targets if one.kind is TargetKind.SERVICE and row.workload_id in one.workload_ids
         ]
 
-    @cached_property
+    @property
     def callers(self) -> Mapping[str, Collection[str]]:
         """The applications that find each workload, by its id."""
-        callers: dict[str, set[str]] = {}
-        for app in self._members:
-            for target in self.reach_of(app).targets.values():
-                for workload_id in target.workload_ids:
-                    callers.setdefault(workload_id, set()).add(app)
-        return callers
+        self._count_callers()
+        return self._callers
+
+    @property
+    def proxies(self) -> list[WorkloadRecord]:
+        """The workload that serves the domains, if there is one; a new proxy stops those before it."""
+        return [row for row in self._members.get(PROXY_APP, ()) if not row.stopping]
+
+    @cached_property
+    def sites(self) -> Sequence[Site]:
+        """The domains, each with its workloads."""
+        rows = sorted((row for name in self._claimants for row in self._namesakes[name]), key=_rank_by_age)
+        sites = sites_of(rows, self._ended, self._stopped)
+        return [site for site in sites if site.domain.name != self.dashboard]
 
     @cached_property
     def site_at(self) -> Mapping[tuple[str, str, bool], Site]:
@@ -177,11 +306,11 @@ class ServiceDirectory:
         """The domain that brings the certificate of each name, if one does."""
         return with_certificates(site.domain for site in self.sites)
 
-    @cached_property
+    @property
     def with_unready(self) -> Collection[str]:
         """The ids of the workloads whose replicas have a name before they are ready."""
-        targets = (target for targets in self._namespaces.values() for target in targets)
-        return {one.row.workload_id for target in targets for one in target.backends if one.unready}
+        self._forget_reaches()
+        return self._with_unready
 
     def is_member(self, row: WorkloadRecord) -> bool:
         """Return whether the nodes of a workload need to know of it: it finds others, is found, or may be."""
@@ -215,11 +344,7 @@ class ServiceDirectory:
         missed: dict[tuple[str, str], Missed] = {}
         for target, name in self._offers(app):
             row = target.row
-            if (
-                self._scopes
-                and row.spec.app != app
-                and (len(borders) > 1 or self._borders(target) != borders)
-            ):
+            if self.scopes and row.spec.app != app and (len(borders) > 1 or self._borders(target) != borders):
                 missed.setdefault((target.service, _told(target, name)), Missed(row, name))
             elif (holder := holders.setdefault(name, target)).service != target.service:
                 # An engine lets containers share a name, and a Service often has that of its workload.
@@ -251,11 +376,17 @@ class ServiceDirectory:
         for spec, target in services:
             yield from ((target, name.lower()) for name in spec.names or () if "/" not in name)
         joined = {network for row in members for network, _ in self._shared_by(row)}
-        for row, network, name in () if app.startswith(PROXY_APP) else self._shared:
+        for row, network, name in () if app.startswith(PROXY_APP) else self._list_shared({"", *joined}):
             if not network or (network in joined and row.spec.app != app):
                 yield workload_target(row, _engine_names(row.spec) if row.spec.app == app else ()), name
         if app in self._namespaces:
             yield from ((target, name) for target in self._of_others(app) for name in target.names)
+
+    def _list_shared(self, networks: Iterable[str]) -> list[tuple[WorkloadRecord, str, str]]:
+        """Return all shared names, each after its network, of the services in some networks, oldest first."""
+        rows = {row.workload_id: row for key in sorted(networks) for row in self._sharing.get(key, ())}
+        serving = sorted(filter(serves, rows.values()), key=_rank_by_age)
+        return [(row, *name) for row in serving for name in self._shared_by(row)]
 
     def _of_others(self, app: str) -> Iterator[Target]:
         """Yield the oldest targets of other namespaces, and those to which an external name of one leads."""
@@ -272,9 +403,18 @@ class ServiceDirectory:
 
     def _scopes_of(self, row: WorkloadRecord) -> frozenset[str]:
         if row.workload_id not in self._scopes_by_id:
-            scopes = (scope for scope in self._scopes if has_workload(scope, row.spec))
+            scopes = (scope for scope in self.scopes if has_workload(scope, row.spec))
             self._scopes_by_id[row.workload_id] = frozenset(scopes)
         return self._scopes_by_id[row.workload_id]
+
+
+def _rank_by_age(row: WorkloadRecord) -> tuple[int, str]:
+    return row.created_ms, row.spec.name
+
+
+def _list_unready(targets: Iterable[Target]) -> set[str]:
+    """Return the ids of the workloads to whose replicas some targets lead before those are ready."""
+    return {one.row.workload_id for target in targets for one in target.backends if one.unready}
 
 
 def _has_name(row: WorkloadRecord) -> bool:

@@ -1,4 +1,4 @@
-"""The replicas of this node, with an index of those that wait: it is read after every change."""
+"""The replicas of this node, with the indexes that are read after every change."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ class Held(dict[Key, Replica]):
 
     def __init__(self) -> None:
         super().__init__()
+        #: The replicas of each workload, by its id.
+        self.of_workload: dict[str, dict[Key, None]] = {}
         #: Waiting replicas, in the order in which they began to wait.
         self.waiting: dict[Key, None] = {}
         #: Stopping replicas that wait for their signal.
@@ -20,6 +22,8 @@ class Held(dict[Key, Replica]):
     def put(self, replica: Replica) -> None:
         """Add or replace a replica."""
         key = replica.key
+        if key not in self:
+            self.of_workload.setdefault(replica.assignment.workload_id, {})[key] = None
         self[key] = replica
         if replica.phase is Phase.WAITING:
             self.waiting[key] = None
@@ -32,7 +36,10 @@ class Held(dict[Key, Replica]):
 
     def drop(self, key: Key) -> None:
         """Remove a replica if it is here."""
-        self.pop(key, None)
+        if (replica := self.pop(key, None)) is not None:
+            del self.of_workload[replica.assignment.workload_id][key]
+            if not self.of_workload[replica.assignment.workload_id]:
+                del self.of_workload[replica.assignment.workload_id]
         self.outlasting.discard(key)
         self.waiting.pop(key, None)
 

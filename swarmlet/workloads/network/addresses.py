@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import math
 import re
-from collections import defaultdict
 from collections.abc import Collection, Container, Iterable, Mapping
 from ipaddress import IPv4Address, IPv4Network
-from itertools import islice
 from typing import Final, NamedTuple
 
 from swarmlet.link.network_messages import Route
@@ -34,26 +32,64 @@ class OpenPorts:
 
     def __init__(self, limit: int = MOST_OPEN) -> None:
         self.limit = limit
-        self._until: dict[ServicePort, float] = {}
-        self._by_app: Mapping[str, list[ServicePort]] = {}
+        #: Until when each open port of each application stays open.
+        self._until: dict[str, dict[ServicePort, float]] = {}
+        self._count = 0
+        #: The open ports that give way to others, oldest first.
+        self._spare: dict[ServicePort, None] = {}
         #: The applications with ports that stay shut because of the limit.
         self.lacking: set[str] = set()
+        #: The applications with ports that are open although no replica is ready.
+        self.holding: set[str] = set()
 
-    def update(self, served: Iterable[ServicePort], now_s: float, spare: Container[ServicePort] = ()) -> None:
-        """Take the ports that a ready replica has now; at the limit, open ones stay so unless ``spare``."""
-        held = {port: min(until, now_s + HOLD_S) for port, until in self._until.items() if until > now_s}
-        wanted = held | dict.fromkeys(served, math.inf)
-        if len(wanted) > self.limit:
-            wanted = dict(sorted(wanted.items(), key=lambda item: item[0] in spare))
-        self._until = dict(islice(wanted.items(), self.limit))
-        self.lacking = {port.app for port in islice(wanted, self.limit, None)}
-        self._by_app = by_app = defaultdict[str, list[ServicePort]](list)
-        for port in self._until:
-            by_app[port.app].append(port)
+    def update(
+        self, app: str, served: Collection[ServicePort], now_s: float, spare: Container[ServicePort] = ()
+    ) -> set[str]:
+        """Take the ports of an application that a ready replica has now.
+
+        At the limit, open ports stay so unless they are ``spare``.
+
+        Returns:
+            The other applications that need an update: they lost a port, or there is room for theirs.
+        """
+        before = self._until.pop(app, {})
+        held = {port: min(until, now_s + HOLD_S) for port, until in before.items() if until > now_s}
+        ports = self._until[app] = held | {port: math.inf for port in served if port in held}
+        self._count += len(ports) - len(before)
+        for port in before:
+            if port in ports and port in spare:
+                self._spare[port] = None
+            else:
+                self._spare.pop(port, None)
+        self.lacking.discard(app)
+        losers = self._open_ports([port for port in served if port not in ports], spare)
+        (self.holding.discard if {*ports.values()} <= {math.inf} else self.holding.add)(app)
+        if not ports:
+            del self._until[app]
+        return (losers | self.lacking if self._count < self.limit else losers) - {app}
+
+    def _open_ports(self, wanted: Iterable[ServicePort], spare: Container[ServicePort]) -> set[str]:
+        """Open as many ports as have room; return the applications whose spare ports have made room."""
+        losers = set[str]()
+        for port in sorted(wanted, key=lambda port: port in spare):
+            if self._count >= self.limit and self._spare and port not in spare:
+                lost, _ = self._spare.popitem()
+                del self._until[lost.app][lost]
+                self._count -= 1
+                losers.add(lost.app)
+            if self._count >= self.limit:
+                self.lacking.add(port.app)
+                continue
+            self._until[port.app][port] = math.inf
+            self._count += 1
+            if port in spare:
+                self._spare[port] = None
+        self.lacking |= losers
+        return losers
 
     def of(self, app: str, service: str | None = None) -> list[ServicePort]:
         """Return the open ports of an application's services, or of one of them."""
-        return [port for port in self._by_app.get(app, ()) if service in {None, port.service}]
+        return [port for port in self._until.get(app, ()) if service in {None, port.service}]
 
     def main(self, route: Route, port: int = 0) -> ServicePort | None:
         """Return a port of a route if it is open; by default its main one."""

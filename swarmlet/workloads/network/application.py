@@ -33,7 +33,7 @@ _PAUSES: Final = 15
 
 
 class Parts(NamedTuple):
-    """What the service addresses of containers use; ``changed`` is called when there is news of them."""
+    """What the service addresses of containers use; ``changed`` gets an application that has news."""
 
     engine: Engine
     networks: ApplicationNetworks
@@ -43,7 +43,7 @@ class Parts(NamedTuple):
     forwarder: Forwarder
     external: ExternalNames
     spawn: Spawn
-    changed: Callable[[], None]
+    changed: Callable[[str], None]
 
 
 class ApplicationAddresses:
@@ -134,7 +134,7 @@ class ApplicationAddresses:
             spare = {key for key, route in parts.table.routes.get(app, {}).items() if is_foreign(route)}
             taken = await parts.networks.taken(app)
             parts.table.addresses[app] = allocated(self.addresses, services, subnet, taken, spare)
-            parts.changed()
+            parts.changed(self._app)
             network = IPv4Network(subnet)
             self._containers = range(int(network[2]), int(network[-1]))  # the first is the device's
             await self._configure(await self._running_helper(), filter(None, services.values()))
@@ -165,11 +165,11 @@ class ApplicationAddresses:
             self._failed(failure)
             await asyncio.sleep(self._pause_s)
             self._pause_s = min(2 * self._pause_s, RETRY_S[1])
-        self._parts.changed()
+        self._parts.changed(self._app)
 
     def _failed(self, failure: BaseException) -> None:
         self.trouble, self._prepared, self._has_failed = reason_of(failure), {}, True
-        self._parts.changed()
+        self._parts.changed(self._app)
 
     async def _running_helper(self) -> SocketHelper:
         networks, helpers = self._parts.networks, self._parts.helpers
@@ -186,7 +186,7 @@ class ApplicationAddresses:
     def _lost(self, _ended: object) -> None:
         self.helper, self._prepared = None, {}
         self.shut()
-        self._parts.changed()
+        self._parts.changed(self._app)
 
     async def _configure(self, helper: SocketHelper, cluster_ips: Iterable[str]) -> None:
         interface = await helper.interface()

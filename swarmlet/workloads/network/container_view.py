@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import os
 import socket
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 from swarmlet.link import netlink
@@ -24,9 +24,10 @@ _MOST_HOSTS: Final = 256 * 1024
 
 
 class ContainerView:
-    """What the agent has of a container's network, until :meth:`close`."""
+    """What the agent has of a container's network, until :meth:`close`; news of it call ``changed``."""
 
-    def __init__(self, run: ContainerRun, parts: Parts) -> None:
+    def __init__(self, run: ContainerRun, parts: Parts, changed: Callable[[], None]) -> None:
+        self._changed = changed
         self._run = run
         self._parts = parts
         self._holder = run.network_of or run.container_id
@@ -42,7 +43,7 @@ class ContainerView:
         self.external_names: set[str] = set()
         self._written: Mapping[str, str] | None = None
         self._looking: asyncio.Task[None] | None = None
-        self.visitors = Visitors(run, parts)
+        self.visitors = Visitors(run, parts, changed)
 
     def look(self, *, inside: bool, networks: frozenset[str] = frozenset()) -> None:
         """Begin to find its addresses; with ``inside`` also its sockets and its hosts file.
@@ -83,7 +84,7 @@ class ContainerView:
                 inspected = await self._parts.engine.ask(f"/containers/{self._holder}/json")
                 joined = inspected["NetworkSettings"].get("Networks") or {}
                 self.addresses = {name: str(one.get("IPAddress") or "") for name, one in joined.items()}
-                self._parts.changed()
+                self._changed()
                 if inside:
                     await self._look_inside(networks)
             except FAILURES as failure:
@@ -123,4 +124,4 @@ class ContainerView:
     def _settle(self) -> None:
         if self._is_closed:
             self.close()
-        self._parts.changed()
+        self._changed()

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import socket
-from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -31,9 +31,10 @@ _EARLY: Final = "the container started before service names were set up; to fix 
 
 
 class ContainerAddresses:
-    """The service addresses of all containers of this node."""
+    """The service addresses of all containers of this node; ``changed`` gets a workload that has news."""
 
-    def __init__(self, parts: Parts) -> None:
+    def __init__(self, parts: Parts, changed: Callable[[str], None]) -> None:
+        self._changed = changed
         self._parts = parts
         self._applications: dict[str, ApplicationAddresses] = {}
         self._views: dict[Run, ContainerView] = {}
@@ -105,31 +106,31 @@ class ContainerAddresses:
         """Return the subnet of an application's network, if it has one with service addresses."""
         return self._applications[app].subnet if app in self._applications else ""
 
-    def follow(self, running: Iterable[tuple[Member, Assignment, Run, bool]]) -> None:
-        """Follow the table for the running containers; the last value says whether one runs for long."""
-        table, callers = self._parts.table, defaultdict[str, dict[str, set[str]]](dict)
-        replicas = defaultdict[str, dict[str, str]](dict)
+    def follow(self, app: str, running: Iterable[tuple[Member, Assignment, Run, bool]]) -> None:
+        """Follow the table for an application's containers; the last value says whether one runs for long."""
+        table, callers, replicas = self._parts.table, dict[str, set[str]](), dict[str, str]()
         for member, assignment, run, lasts in running:
-            view, application = self.view(run), self._application(member.app)
+            view, application = self.view(run, member.workload_id), self._application(app)
             routes = table.routes_of(member)
             view.look(
                 inside=lasts, networks=_networks_of(routes) if self._address(member, view) else frozenset()
             )
             if address := self._address(member, view):
                 view.external_names.update(name for one in routes if one.external for name in one.names)
-                callers[member.app].setdefault(address, set()).add(member.workload_id)
+                callers.setdefault(address, set()).add(member.workload_id)
                 if not view.is_ending:
-                    replicas[member.app][assignment.assignment_id] = address
+                    replicas[assignment.assignment_id] = address
                 application.follow()
                 names = self._names(member, assignment, address)
                 # A name moves when its network is created again with another subnet.
                 given = _given_names(assignment.spec)
                 ours = (name for name in names if name.lower() not in given)
                 view.write_names(names, {*application.addresses.values(), *ours})
-        for app, application in self._applications.items():
-            application.callers, application.replicas = callers[app], replicas[app]
+        if app in self._applications:
+            application = self._applications[app]
+            application.callers, application.replicas = callers, replicas
             application.follow_replicas()
-        for app in (self._applications.keys() | table.addresses.keys()) - table.routes.keys():
+        if app not in table.routes and (app in self._applications or app in table.addresses):
             self._shut(app)
 
     async def drain(self, assignment_id: str, run: Run, most_s: float) -> None:
@@ -144,17 +145,17 @@ class ContainerAddresses:
         splices = self._parts.forwarder.splices
         await while_open(lambda: any(splices.has_recent(one, RECENT_S) for one in addresses), most_s)
 
-    def view(self, run: Run) -> ContainerView:
-        """Return the view of a container, which closes with it."""
+    def view(self, run: Run, workload_id: str) -> ContainerView:
+        """Return the view of a workload's container, which closes with it."""
         if run not in self._views:
             assert isinstance(run, ContainerRun)  # noqa: S101 - callers look at the kind
-            self._views[run] = ContainerView(run, self._parts)
+            self._views[run] = ContainerView(run, self._parts, partial(self._changed, workload_id))
             run.ended.add_done_callback(lambda _: self._views.pop(run).close())
         return self._views[run]
 
-    def problems(self, member: Member | None, run: Run) -> Iterator[str]:
+    def problems(self, member: Member | None, workload_id: str, run: Run) -> Iterator[str]:
         """Yield sentences about what a container lacks."""
-        view = self.view(run)
+        view = self.view(run, workload_id)
         if view.visitors.trouble:
             yield (
                 "the container refuses clients from public addresses, and sees all others under one address:"
@@ -190,7 +191,7 @@ class ContainerAddresses:
             not (is_own(route, member.workload_id) or (spec.together and route.of_engine))
             for route in self._parts.table.routes_of(member)
         )
-        if run.sight or not (needs_some and self._why_nameless(member, self.view(run))):
+        if run.sight or not (needs_some and self._why_nameless(member, self.view(run, member.workload_id))):
             return None
         has_failed = self._application(member.app).trouble or self._parts.helpers.is_known_as_bridged
         return Names.FAILED if has_failed else Names.EARLY
@@ -204,14 +205,15 @@ class ContainerAddresses:
         return ""
 
     async def dial(
-        self, member: Member | None, spec: WorkloadSpec, run: Run, target: PortTarget | DatagramsTarget
+        self, member: Member | None, assignment: Assignment, run: Run, target: PortTarget | DatagramsTarget
     ) -> socket.socket | None:
         """Return a connection to a container by a socket helper; ``None`` if this node makes it itself.
 
         Raises:
             OSError: The container does not accept a connection by name, or one of an outside client.
         """
-        view, port = self.view(run), target.port or run.port or 0
+        view, spec = self.view(run, assignment.workload_id), assignment.spec
+        port = target.port or run.port or 0
         if isinstance(target, DatagramsTarget):
             return await view.visitors.open_datagrams(spec, port)
         if target.visitor:
@@ -267,7 +269,7 @@ class ContainerAddresses:
                     await asyncio.wait([application.helper.ended], timeout=RETRY_S[1])
         finally:
             self._leaving.discard(app)
-            self._parts.changed()
+            self._parts.changed(app)
 
 
 def _is_of_replica(route: Route, assignment: Assignment) -> bool:

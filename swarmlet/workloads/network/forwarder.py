@@ -89,6 +89,10 @@ class Forwarder:
         """Return whether a service or a port has its share of this node's connections."""
         return not self._acceptor.shares.has_room(share, self._acceptor.limit)
 
+    def list_full(self) -> set[ShareKey]:
+        """Return the services and ports that have their share of connections; with 0, all of them have."""
+        return {share for share in (0, *self._acceptor.shares.open) if self.is_full(share)}
+
     def served(self, route: Route) -> set[int]:
         """Return the ports of a service at which this node reaches a ready replica."""
         served = set[int]()

@@ -8,7 +8,7 @@ import errno
 import os
 import select
 import socket
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import partial
 from typing import Final
 
@@ -30,35 +30,40 @@ _RETRY_S: Final = 5.0
 
 
 class NodePorts:
-    """The ports of this node; ``changed`` is called when one opens or fails."""
+    """The ports of this node; ``changed`` gets the id of a workload when one of its ports opens or fails."""
 
-    def __init__(self, forwarder: Forwarder, spawn: Spawn, changed: Callable[[], None]) -> None:
+    def __init__(self, forwarder: Forwarder, spawn: Spawn, changed: Callable[[str], None]) -> None:
         self._forwarder = forwarder
         self._spawn = spawn
         self._changed = changed
-        self._servers: dict[NodePort, asyncio.Task[None]] = {}
+        self._servers: dict[str, dict[NodePort, asyncio.Task[None]]] = {}
         #: Why each port that was tried is not open; empty if it is.
         self._states: dict[NodePort, str] = {}
 
-    def follow(self, wanted: Collection[NodePort]) -> None:
-        """Have these ports, and no others."""
-        for row in self._servers.keys() - wanted:
-            self._servers.pop(row).cancel()
-            self._states.pop(row, None)
-        for row in wanted - self._servers.keys():
-            self._servers[row] = self._spawn(self._serve(row))
+    def follow(self, wanted: Mapping[str, Collection[NodePort]]) -> None:
+        """Have these ports of some workloads, by their ids, and no others of theirs."""
+        for workload_id, rows in wanted.items():  # first, because a port may pass to another workload
+            for row in self._servers.get(workload_id, {}).keys() - rows:
+                self._servers[workload_id].pop(row).cancel()
+                self._states.pop(row, None)
+        for workload_id, rows in wanted.items():
+            servers = self._servers.pop(workload_id, {})
+            if rows:
+                self._servers[workload_id] = {
+                    row: servers.get(row) or self._spawn(self._serve(row)) for row in dict.fromkeys(rows)
+                }
 
     def opened(self, workload_id: str) -> tuple[int, ...]:
         """Return the open ports of a workload."""
-        rows = (row for row, why in self._states.items() if row.workload_id == workload_id and not why)
+        rows = (row for row in self._servers.get(workload_id, ()) if self._states.get(row) == "")
         return tuple(sorted({row.port.publish or 0 for row in rows}))
 
     def problems(self, workload_id: str) -> Iterator[str]:
         """Yield a sentence for each port of a workload that takes no connections."""
-        for row, why in sorted(self._states.items(), key=lambda state: state[0].port.publish or 0):
-            if row.workload_id == workload_id and why:
+        for row in sorted(self._servers.get(workload_id, ()), key=lambda row: row.port.publish or 0):
+            if why := self._states.get(row):
                 yield f"port {row.port.publish} is {why}; the same port on the coordinator is not affected"
-            elif row.workload_id == workload_id and self._forwarder.is_full(row.port.publish or 0):
+            elif why is not None and self._forwarder.is_full(row.port.publish or 0):
                 yield (
                     f"port {row.port.publish} has reached its connection limit on this node,"
                     " and refuses new connections"
@@ -83,7 +88,7 @@ class NodePorts:
 
     def _note(self, row: NodePort, why: str) -> None:
         self._states[row] = why
-        self._changed()
+        self._changed(row.workload_id)
 
     async def _pass_datagrams(self, server: socket.socket, row: NodePort) -> None:
         """Pass datagrams to one replica while that is ready, and then to the next, until cancelled."""

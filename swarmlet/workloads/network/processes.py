@@ -7,7 +7,7 @@ import contextlib
 import errno
 import os
 import socket
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import cached_property, partial
 from typing import Final, NamedTuple
 
@@ -97,9 +97,11 @@ class ProcessAddresses:
         self._spawn = spawn
         #: By the ids of their assignments.
         self._callers: dict[str, _Caller] = {}
-        #: Port 0 stands for the main port of a service.
-        self._addresses: dict[ServicePort, _Address] = {}
+        #: By application; port 0 stands for the main port of a service.
+        self._addresses: dict[str, dict[ServicePort, _Address]] = {}
         self._with_drops: set[str] = set()
+        #: Gets an application whose processes have a new problem.
+        self.changed: Callable[[str], None] = lambda _app: None
 
     @cached_property
     def sockets(self) -> SocketTable:
@@ -112,16 +114,17 @@ class ProcessAddresses:
         if member is None or spec.kind.needs_engine or spec.proxy:
             return Grant()
         env, routes = dict[str, str](), self._table.routes_of(member)
+        addresses = self._addresses.setdefault(member.app, {})
         for route in (route for route in routes if route.backends):
             for port in {0, *route.declared, *self._forwarder.served(route)}:
                 key = ServicePort(member.app, route.service, port)
-                address = self._addresses[key] = self._addresses.get(key) or _Address()
+                address = addresses[key] = addresses.get(key) or _Address()
                 value = f"{_LOOPBACK}:{address.socket.getsockname()[1]}"
                 env |= {variable_of(name, port): value for name in route.names}
         names = frozenset(name for route in routes for name in route.names)
         self._callers[job.assignment.assignment_id] = _Caller(member.app, member.workload_id, names)
         self._with_drops.discard(member.app)
-        self.follow()
+        self.follow(member.app)
         return Grant({name: value for name, value in env.items() if name not in spec.env})
 
     async def recall(self, job: Job, labels: Mapping[str, str]) -> None:
@@ -132,9 +135,9 @@ class ProcessAddresses:
         if self._callers.pop(assignment_id, None):
             self._close_unused()
 
-    def follow(self) -> None:
-        """Let the addresses of open ports listen, and shut the others."""
-        for key, address in self._addresses.items():
+    def follow(self, app: str) -> None:
+        """Let the addresses of an application's open ports listen, and shut its others."""
+        for key, address in self._addresses.get(app, {}).items():
             if self._target(key) is None:
                 address.shut()
             elif address.accepting is None and address.open():
@@ -169,9 +172,15 @@ class ProcessAddresses:
 
     def _close_unused(self) -> None:
         apps = {caller.app for caller in self._callers.values()}
-        for key in [key for key in self._addresses if key.app not in apps]:
-            self._addresses[key].shut()
-            self._addresses.pop(key).socket.close()
+        for app in self._addresses.keys() - apps:
+            for address in self._addresses.pop(app).values():
+                address.shut()
+                address.socket.close()
+
+    def _note_drop(self, app: str) -> None:
+        if app not in self._with_drops:
+            self._with_drops.add(app)
+            self.changed(app)
 
     def _target(self, key: ServicePort) -> ServicePort | None:
         """Return the open port to which an address leads."""
@@ -198,7 +207,7 @@ class ProcessAddresses:
         if any(owner.is_in(self._driver.cgroups.get(name)) for name in allowed):
             return True
         if owner.uid is None:
-            self._with_drops.add(key.app)
+            self._note_drop(key.app)
             return False
         suspects = {name for name, uid in users.items() if (uid or os.geteuid()) == owner.uid}
         is_possible = not suspects.isdisjoint(allowed)
@@ -210,7 +219,7 @@ class ProcessAddresses:
             return False
         # It is closed. Beside processes it can only be of a program that may read the agent's keys anyway.
         if not suspects <= allowed:
-            self._with_drops.add(key.app)
+            self._note_drop(key.app)
         return suspects <= allowed
 
     async def _has_socket(self, assignment_ids: set[str], inode: int) -> bool:

@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import errno
 import socket
+from collections.abc import Callable
 from typing import Final
 
 from swarmlet.link import netlink
@@ -37,7 +38,8 @@ _UDP_SOCKETS: Final = 4
 class Visitors:
     """The way into one running container, until :meth:`close`. The first client starts a helper there."""
 
-    def __init__(self, run: ContainerRun, parts: Parts) -> None:
+    def __init__(self, run: ContainerRun, parts: Parts, changed: Callable[[], None]) -> None:
+        self._changed = changed
         self._run = run
         self._parts = parts
         #: Why the helper did not start.
@@ -135,7 +137,7 @@ class Visitors:
             self._start_after = asyncio.get_running_loop().time() + RETRY_S[1]
         if self._is_closed:
             self.close()
-        self._parts.changed()
+        self._changed()
 
 
 def _shows_addresses(spec: WorkloadSpec) -> bool:

@@ -62,7 +62,7 @@ async def test_the_replica_is_opened_before_the_caller_and_their_nodes_are_intro
     scene = Scene()
     scene.state.put_hello("b", NetworkHello(port=7947))
     assert (await scene.ask(), scene.opened) == ([], ENDS)
-    assert "b" in scene.state.table_of("a")
+    assert "b" in scene.table_of("a")
     assert (scene.ports.acceptor.shares.total, scene.ports.connections.shares) == (0, {})
 
 
@@ -102,7 +102,7 @@ async def test_only_the_proxy_reaches_the_dashboard_and_only_while_it_has_a_doma
     scene.relay.on_dashboard, scene.cluster.cluster = take, replace(scene.cluster.cluster, dashboard=domain)
     scene.state.follow(Result())
     is_allowed = (domain, node, app) == ("dash.lan", "gate", "~")
-    assert (f"{app}/{DASHBOARD}" in scene.state.table_of(node)) == is_allowed
+    assert (f"{app}/{DASHBOARD}" in scene.table_of(node)) == is_allowed
     answers = await scene.ask(node, ConnectWant(7, app, DASHBOARD, 80))
     opened = [("gate", CallerTarget(7))]
     assert (answers, scene.opened) == (([], opened) if is_allowed else ([ConnectRefused(7)], []))

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 from swarmlet import _native
 from swarmlet.coordinator.nodes import network_tables
 from swarmlet.coordinator.nodes.network_tables import _Sent
+from swarmlet.coordinator.state.network_state import TableChanges
 from swarmlet.coordinator.store.work_commands import Place, PlanAssignments, SubmitWorkload
 from swarmlet.link import messages as m
 from swarmlet.link import network_messages as net
@@ -21,8 +22,9 @@ from tests.unit.coordinator.nodes.test_members import Cluster, cluster
 
 def deliver(sent: _Sent, wanted: dict[str, net.Row], table: Table, most: int = 99) -> int:
     """Pass on up to ``most`` messages as the wire does; return how many there were."""
+    sent.put_changes(TableChanges({"shop": wanted}))
     for count in range(most):
-        if (message := sent.next_message(wanted)) is None:
+        if (message := sent.next_message()) is None:
             return count
         payload = m.encode(message)
         assert len(payload) <= _native.MAX_PAYLOAD
@@ -42,9 +44,10 @@ TABLES = st.dictionaries(st.sampled_from("abcdef"), st.sampled_from([1, 2, 25_00
 def test_a_node_only_ever_uses_a_whole_table_and_ends_with_the_last_one(steps) -> None:
     sent, table = _Sent(), Table()
     for wanted, room, reconnects in steps:
-        sent, before = _Sent() if reconnects else sent, table.members
+        sent, before = _Sent() if reconnects else sent, dict(table.members)
+        sent.put_known(())
         deliver(sent, wanted, table, room)
-        assert table.members == (wanted if sent.next_message(wanted) is None else before)
+        assert table.members == (wanted if sent.next_message() is None else before)
     assert deliver(sent, wanted, table) <= 6
     assert table.members == wanted
 
@@ -53,7 +56,8 @@ def test_only_changes_are_sent() -> None:
     sent, rows = _Sent(), {key: net.Member(key, "shop") for key in "abc"}
     assert deliver(sent, rows, Table()) == 1
     changed = net.Member("b", "shop", serves=True)
-    assert sent.next_message({"a": rows["a"], "b": changed}) == net.NetworkRows({"b": changed, "c": None})
+    sent.put_changes(TableChanges({"shop": {"a": rows["a"], "b": changed}}))
+    assert sent.next_message() == net.NetworkRows({"b": changed, "c": None})
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ DAEMON = {"mode": Mode.DAEMON}
 
 def others(scene: Named, node: str, app: str = "shop") -> set[str]:
     """Return the other nodes to which the name of the broker leads from a node."""
-    (backend,) = scene.state.table_of(node)[f"{app}/shop-broker"].backends
+    (backend,) = scene.table_of(node)[f"{app}/shop-broker"].backends
     return {endpoint.node_uid for endpoint in backend.endpoints}
 
 

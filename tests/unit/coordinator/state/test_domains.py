@@ -77,7 +77,7 @@ def test_the_proxy_has_the_address_of_its_node_or_that_of_the_coordinator(seen, 
 def test_the_ports_of_the_proxy_go_before_published_ones_on_its_node() -> None:
     named = with_proxy(Domain(SHOP))
     named.run(service("blog/web", ports=(Port(80, 80), Port(81, 81))), "gate")
-    rows = (row for row in named.state.table_of("gate").values() if isinstance(row, NodePort))
+    rows = (row for row in named.table_of("gate").values() if isinstance(row, NodePort))
     assert {(row.port.publish, row.workload_id) for row in rows} == {
         (80, PROXY),
         (443, PROXY),

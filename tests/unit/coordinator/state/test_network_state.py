@@ -28,19 +28,19 @@ def shop(*people, **of_web) -> Named:
 
 
 def rows(named: Named, node: str, kind: type) -> list:
-    return [row for row in named.state.table_of(node).values() if isinstance(row, kind)]
+    return [row for row in named.table_of(node).values() if isinstance(row, kind)]
 
 
 def test_a_node_gets_its_members_and_their_routes_with_the_replicas_elsewhere() -> None:
     named = shop()
     named.run(service("blog/alone"), "a", "c")
     db = net.Backend("shop-db", (net.Endpoint(DB, "b", (5432,)),))
-    assert named.state.table_of("a") == {
+    assert named.table_of("a") == {
         "shop-web": net.Member("shop-web", "shop", serves=True),
         "shop/shop-web": net.Route("shop", "shop-web", (net.Backend("shop-web"),), ("web",), port=80),
         "shop/shop-db": net.Route("shop", "shop-db", (db,), ("db", "sql"), (), 5432, (5432,)),
     }
-    assert named.state.table_of("c") == {}
+    assert named.table_of("c") == {}
 
 
 @pytest.mark.parametrize(
@@ -57,16 +57,16 @@ def test_a_node_gets_its_members_and_their_routes_with_the_replicas_elsewhere() 
 )
 def test_a_route_loses_a_replica_that_takes_no_connections(change, stays) -> None:
     named = shop()
-    before, version = named.state.table_of("a")["shop/shop-db"].backends[0].endpoints, named.state.version
+    before, version = named.table_of("a")["shop/shop-db"].backends[0].endpoints, named.state.version
     change(named)
-    assert named.state.table_of("a")["shop/shop-db"].backends[0].endpoints == (before if stays else ())
+    assert named.table_of("a")["shop/shop-db"].backends[0].endpoints == (before if stays else ())
     assert named.state.version > version
 
 
 def test_the_ports_of_a_replica_are_unknown_until_its_node_has_reported() -> None:
     named = shop()
     named.run(service("shop/new"), "b", ports=())
-    assert named.state.table_of("a")["shop/shop-new"].backends[0].endpoints == (
+    assert named.table_of("a")["shop/shop-new"].backends[0].endpoints == (
         net.Endpoint("shop-new.0.1", "b", None),
     )
 
@@ -77,7 +77,7 @@ def test_of_many_replicas_each_node_gets_sixteen_and_all_are_used() -> None:
     named.run(service("shop/db"), *nodes)
     used = Counter[str]()
     for name in nodes:
-        elsewhere = {one.node_uid for one in named.state.table_of(name)["shop/shop-db"].backends[0].endpoints}
+        elsewhere = {one.node_uid for one in named.table_of(name)["shop/shop-db"].backends[0].endpoints}
         assert (len(elsewhere), name in elsewhere) == (16, False)
         used.update(elsewhere)
     assert used.keys() == set(nodes)
@@ -88,10 +88,10 @@ def test_a_failed_service_keeps_its_route_in_its_application_alone_until_it_runs
     named.run(service("shop/pay", "/pay", restart=RestartPolicy.ON_FAILURE), "b")
     named.run(service("blog/app"), "c")
     named.change("shop-pay.0.1", state=AssignmentState.FAILED)
-    assert named.state.table_of("a")["shop/shop-pay"] == net.Route(
+    assert named.table_of("a")["shop/shop-pay"] == net.Route(
         "shop", "shop-pay", (net.Backend("shop-pay"),), ("pay",), port=80
     )
-    assert (named.state.table_of("c"), named.state.reports_of("shop-pay")) == ({}, {})
+    assert (named.table_of("c"), named.state.reports_of("shop-pay")) == ({}, {})
     named.change("shop-pay.0.1", state=AssignmentState.RUNNING)
     assert [route.names for route in rows(named, "c", net.Route)] == [("pay",)]
 
@@ -102,10 +102,10 @@ def test_a_task_that_has_ended_and_a_workload_that_is_gone_need_no_table() -> No
     named.run(service("shop/job", mode=Mode.BATCH), "a")
     assert rows(named, "a", net.Member) == [net.Member("shop-job", "shop")]
     named.change("shop-job.0.1", state=AssignmentState.SUCCEEDED)
-    assert (named.state.table_of("a"), named.state.table_of("b"), named.state.nodes()) == ({}, {}, {"b"})
+    assert (named.table_of("a"), named.table_of("b"), {*named.state.nodes()}) == ({}, {}, {"b"})
     named.cluster.drop_workload("shop-db")
     assert named.state.follow(Result(gone_workloads=("shop-db",)))
-    assert (named.state.nodes(), named.state.reports_of("shop-db")) == (set(), {})
+    assert ({*named.state.nodes()}, named.state.reports_of("shop-db")) == (set(), {})
     assert not named.node("b", state=NodeState.DOWN)
 
 
@@ -113,7 +113,7 @@ def test_a_task_that_has_ended_and_a_workload_that_is_gone_need_no_table() -> No
 
 
 def endpoints(named: Named, key: str) -> list[list[str]]:
-    backends = named.state.table_of("a")[key].backends
+    backends = named.table_of("a")[key].backends
     return [sorted(endpoint.assignment_id for endpoint in backend.endpoints) for backend in backends]
 
 
@@ -136,7 +136,7 @@ def test_the_workloads_of_a_service_share_the_room_of_its_route_and_a_small_one_
     named.run(pod("shop/api", http("api")), *(f"n{number}" for number in range(40)))
     named.run(pod("shop/canary", http("api", 81), created_ms=9), "b")
     assert [*map(len, endpoints(named, "shop/api.shop.svc"))] == [15, 1]
-    backends = named.state.table_of("a")["shop/api.shop.svc"].backends
+    backends = named.table_of("a")["shop/api.shop.svc"].backends
     assert [backend.ports for backend in backends] == [((80, 8080),), ((80, 81),)]
 
 
@@ -145,7 +145,7 @@ def test_of_too_many_workloads_a_route_keeps_those_of_its_node_and_an_external_o
     for number in range(net.MOST_BACKENDS):
         named.run(pod(f"shop/api{number}", http("api")), "b")
     named.run(pod("shop/here", http("api"), external={"mail": "example.com"}, created_ms=9), "a")
-    table = named.state.table_of("a")
+    table = named.table_of("a")
     ids = [backend.workload_id for backend in table["shop/api.shop.svc"].backends]
     assert (len(ids), "shop-here" in ids) == (net.MOST_BACKENDS, True)
     assert (table["shop/mail.shop.svc"].backends, table["shop/mail.shop.svc"].external) == ((), "example.com")
@@ -177,10 +177,10 @@ def test_a_node_with_only_barred_callers_has_no_route_and_may_not_connect() -> N
     named = shop(ANA, **IN_LAB)
     state, db = named.state, named.cluster.assignments[DB]
     assert rows(named, "a", net.Member) == [net.Member("shop-web", "shop", serves=True, barred=("shop-db",))]
-    assert ("shop/shop-db" in state.table_of("a"), state.may_connect("a", "shop", db)) == (False, False)
+    assert ("shop/shop-db" in named.table_of("a"), state.may_connect("a", "shop", db)) == (False, False)
     assert state.may_connect("b", "shop", named.cluster.assignments["shop-web.0.1"])
     named.run(service("shop/admin"), "a")
-    assert ("shop/shop-db" in state.table_of("a"), state.may_connect("a", "shop", db)) == (True, True)
+    assert ("shop/shop-db" in named.table_of("a"), state.may_connect("a", "shop", db)) == (True, True)
     assert [one.barred for one in rows(named, "a", net.Member)] == [(), ("shop-admin", "shop-db")]
 
 
@@ -223,7 +223,7 @@ def test_a_node_opens_a_published_port_if_its_owner_allows_it_and_nothing_else_h
     if "is_silent" in node:
         del named.cluster.agents["a"]
     named.run(workload("w", **{"kind": Kind.CONTAINER, "image": "web", "ports": (PUBLISHED,)} | fields), "a")
-    assert named.state.table_of("a") == {key: net.NodePort("w", port) for key, port in expected.items()}
+    assert named.table_of("a") == {key: net.NodePort("w", port) for key, port in expected.items()}
 
 
 # ---- neighbours
@@ -290,7 +290,7 @@ def test_a_node_has_no_more_neighbours_than_the_limit() -> None:
 def test_others_hear_of_at_most_four_proper_addresses_of_a_node(port, hosts, addresses) -> None:
     named = neighbours()
     named.state.put_hello("b", net.NetworkHello(("a",), port, tuple(hosts)))
-    assert [address[:80] for address in named.state.table_of("a")["b"].addresses] == addresses
+    assert [address[:80] for address in named.table_of("a")["b"].addresses] == addresses
 
 
 # ---- reports

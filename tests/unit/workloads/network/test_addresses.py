@@ -99,8 +99,16 @@ def test_services_of_other_namespaces_get_the_addresses_and_ports_that_are_left(
     assert (later.keys(), later["z"], len(set(later.values()))) == (set("abcdyz"), known["z"], 6)
     ports = OpenPorts(limit=1)
     for served in ([WEB], [WEB, DB]):
-        ports.update(served, 0, spare={WEB})
+        ports.update("shop", served, 0, spare={WEB})
     assert ports.of("shop") == [DB]
+
+
+def test_a_spare_port_gives_way_to_one_of_another_application() -> None:
+    ports = OpenPorts(limit=1)
+    ports.update("shop", [WEB], 0, spare={WEB})
+    assert ports.update("blog", [BLOG], 0) == {"shop"}
+    assert ports.update("shop", [WEB], 0, spare={WEB}) == set()
+    assert (ports.of("shop"), ports.of("blog"), ports.lacking) == ([], [BLOG], {"shop"})
 
 
 def test_a_variable_has_the_name_in_capitals_and_then_the_port() -> None:
@@ -110,20 +118,23 @@ def test_a_variable_has_the_name_in_capitals_and_then_the_port() -> None:
 
 def test_a_port_stays_open_for_a_moment_after_its_last_replica() -> None:
     ports = OpenPorts()
-    ports.update([DB, WEB, BLOG], 0)
+    ports.update("shop", [DB, WEB], 0)
+    ports.update("blog", [BLOG], 0)
     assert (ports.of("shop"), ports.of("shop", "db"), ports.of("wiki")) == ([DB, WEB], [DB], [])
-    ports.update([], 100)
-    ports.update([WEB], 100 + HOLD_S - 0.1)
+    ports.update("shop", [], 100)
+    assert ports.holding == {"shop"}
+    ports.update("shop", [WEB], 100 + HOLD_S - 0.1)
     assert ports.of("shop") == [DB, WEB]
-    ports.update([], 100 + HOLD_S)
+    ports.update("shop", [], 100 + HOLD_S)
     assert ports.of("shop") == [WEB]
 
 
 def test_at_the_limit_open_ports_stay_and_others_wait_for_room() -> None:
     ports = OpenPorts(2)
-    ports.update([DB, WEB], 0)
-    for now_s, served in ((1, [BLOG, WEB, DB]), (2, [BLOG, WEB])):
-        ports.update(served, now_s)
+    ports.update("shop", [DB, WEB], 0)
+    for now_s, served in ((1, [WEB, DB]), (2, [WEB])):
+        assert ports.update("blog", [BLOG], now_s) == ports.update("shop", served, now_s) == set()
         assert (ports.of("shop"), ports.of("blog"), ports.lacking) == ([DB, WEB], [], {"blog"})
-    ports.update([BLOG, WEB], 2 + HOLD_S)
+    assert ports.update("shop", [WEB], 2 + HOLD_S) == {"blog"}
+    ports.update("blog", [BLOG], 2 + HOLD_S)
     assert (ports.of("shop"), ports.of("blog"), ports.lacking) == ([WEB], [BLOG], set())

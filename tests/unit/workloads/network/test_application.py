@@ -85,6 +85,6 @@ def test_a_pod_gets_the_names_and_variables_of_services_and_both_addresses_liste
     linked = Member("web", "shop", service_links=True)
     assert addresses.variables(linked) == {"DB_SERVICE_HOST": "10.0.0.254", "DB_SERVICE_PORT": "80"}
     assert addresses.variables(WEB) == {}
-    addresses._parts.open_ports.update([port := ServicePort("shop", "db", 80)], 0)
+    addresses._parts.open_ports.update("shop", [port := ServicePort("shop", "db", 80)], 0)
     addresses._prepared = addresses._services()
     assert addresses._wanted() == {(port, "10.0.0.254"), (port, "240.0.0.1")}

@@ -76,8 +76,8 @@ async def test_an_address_stays_ours_and_refuses_connections_while_no_replica_is
         host, port = (await addresses.grant(job("web"))).env["SWARM_SERVICE_DB"].split(":")
         for now_s, served in enumerate(([], [DB], [], [DB], [])):
             for look in range(2):
-                addresses._open_ports.update(served, (2 * now_s + look) * HOLD_S)
-            addresses.follow()
+                addresses._open_ports.update("shop", served, (2 * now_s + look) * HOLD_S)
+            addresses.follow("shop")
             await asyncio.sleep(0)
             with socket.socket() as caller, socket.socket() as rival:
                 assert (caller.connect_ex((host, int(port))) == 0) == bool(served)

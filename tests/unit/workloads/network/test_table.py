@@ -48,7 +48,7 @@ def test_the_journal_keeps_rows_and_addresses_and_does_not_change_with_other_nod
     later = Table(table.stored())
     later.apply(NetworkRows({"web": WEB}))
     assert (later.members, later.routes) == ({"mine": MINE, "web": WEB}, {"shop": {"db": route()}})
-    assert (later.node_ports, later.neighbours, later.addresses) == ([port], {}, table.addresses)
+    assert (later.node_ports, later.neighbours, later.addresses) == ({"web": [port]}, {}, table.addresses)
 
 
 @pytest.mark.parametrize("stored", [b"", b"\xc1", msgspec.msgpack.encode({"rows": {"a": {"k": "later"}}})])
