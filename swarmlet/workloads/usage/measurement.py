@@ -39,6 +39,10 @@ class Machine:
         self._own = read_text("/proc/self/cgroup")
         names = (entry.name for entry in os.scandir("/proc") if entry.name.isdigit())
         self._all = {int(name): process for name in names if (process := _look(name))}
+        self._in_group, self._in_session = dict[str, list[int]](), dict[int, list[int]]()
+        for pid, process in self._all.items():
+            self._in_group.setdefault(process.group, []).append(pid)
+            self._in_session.setdefault(process.session, []).append(pid)
 
     def __call__(self, leader: int) -> Measure | None:
         """Return the usage of a process with all others in its control group, or else in its session."""
@@ -46,11 +50,11 @@ class Machine:
         if process is None:
             return None
         has_group = process.group != self._own
+        pids = self._in_group[process.group] if has_group else self._in_session[process.session]
         family = [
-            member for pid, member in self._all.items()
-            if (member.group == process.group if has_group else member.session == process.session)
+            member for pid in pids
             # Of the agent's children, only the init of a workload's process numbers leads no session.
-            and (member.parent != process.parent or member.session in {pid, process.session})
+            if (member := self._all[pid]).parent != process.parent or member.session in {pid, process.session}
         ]  # fmt: skip
         return Measure(
             sum(member.cpu_s for member in family), sum(member.memory_mb for member in family), len(family)
