@@ -316,6 +316,7 @@ class Supervisor:
             graces = [replica.assignment.spec.stop_grace_s for replica in self._replicas.values()]
             await self._loaded.runner.end_processes(min(CLOSE_GRACE_S, max(graces, default=0.0)))
         if self._main is not None:
+            self._journal.stop_editing()
             try:
                 async with asyncio.timeout(5.0):
                     await self._committer.flush()

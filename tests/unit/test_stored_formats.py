@@ -395,6 +395,13 @@ def test_an_encrypted_journal_opens_with_the_key_beside_it(tmp_path: Path) -> No
     assert [one.assignment.spec.env for one in state.replicas] == [{"COLOUR": "sample-green"}]
 
 
+def test_a_journal_opens_with_the_edits_behind_its_state(tmp_path: Path) -> None:
+    with tarfile.open(RELEASED / "journal-3.tar.gz") as archive:
+        trees.unpack(archive, tmp_path)
+    state, trouble = Journal(str(tmp_path / "journal")).load()
+    assert (trouble, state.generation, len(state.replicas)) == (None, 4, 204)
+
+
 def test_the_removals_that_a_node_keeps_are_read(tmp_path: Path) -> None:
     stored = (RELEASED / "removals-1.bin").read_bytes()
     (tmp_path / FILE).parent.mkdir()

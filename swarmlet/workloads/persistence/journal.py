@@ -4,6 +4,9 @@ The journal is written only after changes that must survive (SD cards wear out),
 machine decides which change must be on disk before which effect. A journal that cannot be read never keeps
 the agent from starting: the files are set aside, and the cluster sends the assignments again.
 
+A large state is written once, and then only its edits, until the reserve has no room for more. An agent that
+stops writes it whole, in the form that every release reads.
+
 While a workload has environment variables, which may hold passwords, the whole state is encrypted with this
 node's key.
 """
@@ -22,13 +25,15 @@ from swarmlet.errors import Code, SwarmletError, error, from_native
 from swarmlet.model.steps import all_env
 from swarmlet.system import copy_on_write
 from swarmlet.workloads.lifecycle.replica import Key, Replica
-from swarmlet.workloads.persistence.reserve import Reserve
+from swarmlet.workloads.persistence.reserve import LEAST, Reserve
 
 MAGIC = b"swljrnl1"
 #: Grows when an older reader would misread the content.
 VERSION = 1
 #: Prefix of an encrypted state; no other state begins with it.
 SEALED = b"swlseal1"
+#: Prefix of a state that edits may follow. An agent that cannot read those rejects it, as it may be outdated.
+EDITED = b"swledit1"
 _ABOUT = b"journal"
 
 
@@ -66,6 +71,15 @@ def _is_private(state: JournalState) -> bool:
     return any(all_env(spec) for spec in specs if spec.env or spec.before or spec.container)
 
 
+def _join_parts(plain: bytes, *additions: bytes) -> bytes:
+    """Return an encoded state after the encoded edits that follow it."""
+    for addition in additions:
+        from swarmlet.workloads.persistence.edits import Edit, apply_edits  # noqa: PLC0415 - only for large states
+
+        plain = apply_edits(plain, msgspec.msgpack.decode(addition, type=list[Edit]))
+    return plain
+
+
 class Journal:
     """The two slots under one directory."""
 
@@ -79,6 +93,9 @@ class Journal:
         #: damaged one.
         self._newest: int | None = None
         self._saved: bytes | None = None
+        #: Whether the state on disk has the prefix :data:`EDITED`.
+        self._is_edited = False
+        self._may_edit = True
 
     def load(self) -> tuple[JournalState, SwarmletError | None]:
         """Return the state on disk, and the error when it could not be read.
@@ -96,17 +113,17 @@ class Journal:
             return JournalState(), trouble
         generation, payload = slot if slot is not None else (0, b"")
         newer = self._reserve.newest(generation)
-        if newer is None and self._reserve.is_lost(generation):
+        if not newer and self._reserve.is_lost(generation):
             self._set_aside()
             return JournalState(), error(Code.JOURNAL_DAMAGED, detail="the last entry is incomplete")
-        if slot is None and newer is None:
+        if slot is None and not newer:
             return JournalState(), None
-        if newer is None:
+        if not newer:
             self._reserve.keep(len(payload))  # a journal of an earlier release has none
-        else:
-            payload = newer
+        first, *additions = newer or (payload,)
+        parts = first.removeprefix(EDITED), *additions
         try:
-            plain = self._decrypted(payload)
+            plain = _join_parts(*map(self._decrypted, parts))
             state = _decoder.decode(plain)
             if state.version != VERSION:
                 raise msgspec.ValidationError(f"format version {state.version} is not supported")
@@ -115,8 +132,9 @@ class Journal:
             return JournalState(), error(Code.JOURNAL_DAMAGED, detail=str(failure.args[-1]))
         except SwarmletError as failure:
             return JournalState(), failure
-        self._saved = plain
-        if plain is payload and self._key is not None and _is_private(state):
+        self._saved, self._is_edited = plain, first.startswith(EDITED)
+        is_sealed = all(part.startswith(SEALED) for part in parts)
+        if not is_sealed and self._key is not None and _is_private(state):
             self._encrypt_old(state)
         return state, None
 
@@ -137,17 +155,42 @@ class Journal:
             SwarmletError: ``SWL-302`` disk full, ``SWL-301`` not writable. The state on disk is unharmed.
         """
         plain = _encoder.encode(state)
-        if plain == self._saved:
+        may_edit = self._may_edit and len(plain) > LEAST
+        if plain == self._saved and (may_edit or not self._is_edited):
             return False
-        payload = self._closed(plain) if _is_private(state) else plain
-        # A write in place needs one sync of a few blocks; a slot needs a new file, a rename and two syncs.
-        fits = self._newest is not None and self._reserve.fits(len(payload))
-        if not (fits and self._save_in_reserve(payload)):
-            self._save_in_slot(payload)
+        close = self._closed if _is_private(state) else bytes
+        if not (may_edit and self._save_edits(plain, close)):
+            self._save_whole(close(plain), may_edit=may_edit)
         self._saved = plain
         return True
 
-    def _save_in_slot(self, payload: bytes) -> None:
+    def stop_editing(self) -> None:
+        """Write the whole state from the next :meth:`save` on, so that an earlier release can read it."""
+        self._may_edit = False
+
+    def _save_edits(self, plain: bytes, close: Callable[[bytes], bytes]) -> bool:
+        """Add the differences from the last state to the reserve; return whether that worked."""
+        from swarmlet.workloads.persistence.edits import find_edits  # noqa: PLC0415 - only for large states
+
+        edits = find_edits(self._saved, plain, len(plain) // 8) if self._saved and self._is_edited else None
+        try:
+            return edits is not None and self._reserve.append(close(_encoder.encode(edits)))
+        except OSError:
+            return False
+
+    def _save_whole(self, payload: bytes, *, may_edit: bool) -> None:
+        # With room for edits in proportion to its size, a state is written less often the larger it is.
+        room = len(payload) * 2 if may_edit else len(payload)
+        self._saved = None  # a write that fails may have taken effect
+        # A write in place needs one sync of a few blocks; a slot needs a new file, a rename and two syncs.
+        fits = self._newest is not None and self._reserve.fits(room)
+        if fits and self._save_in_reserve(EDITED + payload if may_edit else payload):
+            self._is_edited = may_edit
+        else:
+            self._save_in_slot(payload, room)
+
+    def _save_in_slot(self, payload: bytes, room: int) -> None:
+        self._is_edited = False
         copy_on_write.prepare(self._directory)
         try:
             self._newest = self._slots.save(payload)
@@ -156,7 +199,8 @@ class Journal:
             if trouble.code != Code.DISK_FULL or not self._save_in_reserve(payload):
                 raise trouble from failure
         else:
-            self._reserve.keep(len(payload))
+            self._reserve.keep(len(payload))  # a disk that is nearly full may have only this
+            self._reserve.keep(room)
 
     # ---- encryption
 
@@ -186,7 +230,7 @@ class Journal:
         with contextlib.suppress(SwarmletError):
             payload = self._closed(_encoder.encode(state))
             for _ in ("a", "b"):
-                self._save_in_slot(payload)
+                self._save_in_slot(payload, len(payload))
             self._reserve.renew(len(payload))
 
     def _save_in_reserve(self, payload: bytes) -> bool:

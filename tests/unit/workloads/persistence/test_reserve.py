@@ -93,8 +93,8 @@ def test_a_write_that_was_cut_off_leaves_the_one_before(tmp_path: Path) -> None:
     content = bytearray(newest.read_bytes())
     content[30] ^= 1
     newest.write_bytes(content)
-    assert reserve.newest(3) == b"state 3"
-    assert reserve.newest(4) is None, "a newer slot is on the disk"
+    assert reserve.newest(3) == (b"state 3",)
+    assert reserve.newest(4) == (), "a newer slot is on the disk"
 
 
 def test_its_room_is_real_grows_with_the_journal_and_is_not_touched_again(tmp_path: Path) -> None:
