@@ -27,7 +27,7 @@ from swarmlet.system.open_files import most_connections
 from swarmlet.workloads.driver_protocol import Job, Run, Settings
 from swarmlet.workloads.drivers import Drivers, Spawn
 from swarmlet.workloads.lifecycle.order import is_ready
-from swarmlet.workloads.lifecycle.replica import Replica
+from swarmlet.workloads.lifecycle.replica import Key, Replica
 from swarmlet.workloads.lifecycle.replica_index import Held
 from swarmlet.workloads.network.addresses import MOST_OPEN, OpenPorts, ServicePort
 from swarmlet.workloads.network.external_names import ExternalNames
@@ -84,6 +84,7 @@ class NodeParts(NamedTuple):
 class _Running(NamedTuple):
     """A replica at the last look; ``ports`` are those at which it listened, where routes lead to them."""
 
+    key: Key
     replica: Replica
     run: Run
     ports: Collection[int] | None
@@ -321,8 +322,8 @@ class NodeNetwork:
             self._recalled = set()
         replicas = self._parts.replicas
         for workload_id in polled:
-            for replica, run, ports in self._running.get(workload_id, ()):
-                if replicas.get(replica.key) is not replica or (
+            for key, replica, run, ports in self._running.get(workload_id, ()):
+                if replicas.get(key) is not replica or (
                     ports is not None
                     and (run.ended.done() or ports != self._ports(replica.assignment, run, of_device))
                 ):
@@ -356,7 +357,7 @@ class NodeNetwork:
                 (ready if is_ready(replica) else unready)[key.assignment_id] = (
                     *sorted(ports or ())[:MOST_PORTS],
                 )
-            running.append(_Running(replica, run, ports))
+            running.append(_Running(key, replica, run, ports))
         self._running.pop(workload_id, None)
         self._running[workload_id] = running
         before = self.forwarder.ready.pop(workload_id, {}), self.forwarder.unready.pop(workload_id, {})
@@ -384,9 +385,13 @@ class NodeNetwork:
             self._mark_app(other)
         self._processes.follow(app)
         members = (table.members[key] for key in table.list_members(app))
-        running = [(member, *one) for member in members for one in self._running.get(member.workload_id, ())]
+        running = [
+            (member, one.replica, one.run)
+            for member in members
+            for one in self._running.get(member.workload_id, ())
+        ]
         if app == net.PROXY_APP and (running or self._proxies is not None):
-            self._of_proxies().follow([one.assignment.assignment_id for _, one, _, _ in running])
+            self._of_proxies().follow([one.assignment.assignment_id for _, one, _ in running])
         containers = [
             (
                 member,
@@ -394,7 +399,7 @@ class NodeNetwork:
                 run,
                 not one.step and (member.serves or not ends_by_itself(one.assignment.spec)),
             )
-            for member, one, run, _ in running
+            for member, one, run in running
             if _has_own_network(one.assignment.spec) and not run.ended.done()
         ]
         if containers or app in table.addresses or self._containers is not None:
@@ -403,7 +408,7 @@ class NodeNetwork:
     def _ports(self, assignment: Assignment, run: Run, of_device: Callable[[], set[int]]) -> Collection[int]:
         """Return the ports at which a replica listens; its declared ones if the kernel does not tell."""
         spec = assignment.spec
-        with contextlib.suppress(OSError):
+        try:  # each poll comes here for each replica, and ``suppress`` would double its time
             if not _has_own_network(spec):
                 return [main_port(spec)] if run.port in of_device() else []
             view = self._of_containers().view(run, assignment.workload_id)
@@ -411,6 +416,8 @@ class NodeNetwork:
                 return view.sockets.listening(on_loopback=False)
             if not view.trouble:
                 return []
+        except OSError:
+            pass
         published = (port.port for port in assignment.published or () if not port.is_udp)
         return set(filter(None, (main_port(spec), *published)))
 
@@ -419,7 +426,7 @@ class NodeNetwork:
     def _follow_report(self, workload_id: str) -> None:
         """Make the report about a workload, or forget a workload that has neither rows nor problems."""
         texts, lack = list[str](), ""
-        for replica, run, _ in self._running.get(workload_id, ()):
+        for _, replica, run, _ in self._running.get(workload_id, ()):
             if not (replica.step or run.ended.done()):
                 texts += self._problems(replica.assignment, run)
                 lack = self._lack_of_names(replica.assignment, run) or lack
