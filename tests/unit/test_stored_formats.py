@@ -395,6 +395,13 @@ def test_an_encrypted_journal_opens_with_the_key_beside_it(tmp_path: Path) -> No
     assert [one.assignment.spec.env for one in state.replicas] == [{"COLOUR": "sample-green"}]
 
 
+def test_a_journal_opens_with_the_edits_behind_its_state(tmp_path: Path) -> None:
+    with tarfile.open(RELEASED / "journal-3.tar.gz") as archive:
+        trees.unpack(archive, tmp_path)
+    state, trouble = Journal(str(tmp_path / "journal")).load()
+    assert (trouble, state.generation, len(state.replicas)) == (None, 4, 204)
+
+
 def test_the_removals_that_a_node_keeps_are_read(tmp_path: Path) -> None:
     stored = (RELEASED / "removals-1.bin").read_bytes()
     (tmp_path / FILE).parent.mkdir()
@@ -416,7 +423,7 @@ def test_a_node_knows_its_names_ports_and_service_addresses() -> None:
     member = Member("w", "shop", serves=True, barred=("h",), unready=True, service_links=True)
     assert table.members == {"w": member}
     assert table.routes == {"shop": {route.service: route for route in routes}}
-    assert table.node_ports == [NodePort("w", Port(port=80, publish=8080, proxy_protocol=True))]
+    assert table.node_ports == {"w": [NodePort("w", Port(port=80, publish=8080, proxy_protocol=True))]}
     assert table.addresses == {"shop": {"shop-db": "10.89.0.254"}}
 
 
