@@ -137,7 +137,7 @@ def _port_remedy(cluster: ClusterState, workload: WorkloadRecord, demand: Demand
         return ""
     outer = next((port_spec.publish for port_spec in workload.spec.ports if port_spec.publish), None)
     hint = "omit --port" if outer is None else f"use  -p {outer}:  (in a file, only  publish: {outer})"
-    why = f"replica {min(homes.values())} of {workload.spec.name} already uses port {port} on that node"
+    why = f"replica {min(homes.values())} of {workload.spec.full_name} already uses port {port} on that node"
     return f"{hint}  and make the program listen on $SWARM_PORT, which is different for each replica: {why}"
 
 
@@ -372,9 +372,9 @@ def _size_remedy(cluster: ClusterState, demand: Demand, *, in_file: bool) -> str
         for facts, groups in cluster.groups.kinds()
         if _would_fit(modest, facts) and next(_nodes_meeting(cluster, demand, groups), None) is not None
     ]
-    if not capacities:
+    most = _most(demand, max(capacities, key=partial(_size, demand))).items() if capacities else ()
+    if not most:
         return ""
-    most = _most(demand, max(capacities, key=partial(_size, demand))).items()
     fields = ", ".join(f"{name}: {value}" for name, value in most)
     options = " ".join(f"--{name} {value}" for name, value in most)
     return (

@@ -204,7 +204,7 @@ def test_only_the_applications_own_oldest_backups_are_deleted(tmp_path: Path) ->
     others = [archive.file_name("shop-2", 0), "shop-before-the-update.tar"]
     for name in (*names, *others):
         (tmp_path / name).touch()
-    assert backup_folder.prune(str(tmp_path), names[0], 2, ()) == ((*names[1:3],), "")
+    assert backup_folder.prune(str(tmp_path), names[0], 2, (), lambda _name: True) == ((*names[1:3],), "")
     assert {path.name for path in tmp_path.iterdir()} == {names[0], names[3], *others}
 
 

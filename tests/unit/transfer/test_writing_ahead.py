@@ -40,6 +40,7 @@ class Node:
         directory.mkdir()
         self.directory, self.volumes = directory, Volumes(directory / "volumes/cluster", SystemClock())
         own = SimpleNamespace(data_dir=str(directory), limits=SimpleNamespace(storage_gb=None))
+        own.node = SimpleNamespace(cluster_id="cluster")
         self.transfers = Transfers(own, self.volumes, print, SimpleNamespace(runs=dict), int)
 
     @contextlib.asynccontextmanager

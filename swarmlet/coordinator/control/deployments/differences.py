@@ -123,8 +123,8 @@ def _difference(
         if over:
             return Difference(Change.CREATE, spec)
         way = (
-            f"give the workload another name in the file, or run  stratoswarm stop {spec.name}  and deploy"
-            " again"
+            f"give the workload another name in the file, or run  stratoswarm stop {row.spec.full_name} "
+            " and deploy again"
         )
         raise error(Code.NAME_TAKEN, name=spec.name, instead=way)
     before = cluster.whole_spec(row.workload_id, row.rollout.next)

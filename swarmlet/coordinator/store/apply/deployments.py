@@ -87,7 +87,7 @@ def update(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
     at_ms = command.at_ms
     workload = queries.workload(db, request.workload_id)
     if workload is None or workload.stopping:
-        raise error(Code.WORKLOAD_NOT_FOUND, name=request.spec.name)
+        raise error(Code.WORKLOAD_NOT_FOUND, name=request.spec.full_name)
     request = with_needs(db, request)
     rollout = begun(workload.rollout, workload.version, at_ms, canary=request.spec.update.canary > 0)
     if request.spec.mode is not Mode.DAEMON and request.spec.replicas != workload.wanted:
@@ -131,9 +131,9 @@ def _adjust(db: sqlite3.Connection, adjustment: Adjust, at_ms: int, effects: Eff
     """
     workload = queries.workload(db, adjustment.workload_id)
     if workload is None or (workload.stopping and (adjustment.spec.domains or not workload.spec.domains)):
-        raise error(Code.WORKLOAD_NOT_FOUND, name=adjustment.spec.name)
+        raise error(Code.WORKLOAD_NOT_FOUND, name=adjustment.spec.full_name)
     if workload.version != adjustment.version:
-        detail = f"{adjustment.spec.name} was updated by another request at the same moment"
+        detail = f"{adjustment.spec.full_name} was updated by another request at the same moment"
         raise lost_race(detail)
     rollout = workload.rollout
     if adjustment.spec.mode is not Mode.DAEMON and adjustment.spec.replicas != workload.wanted:

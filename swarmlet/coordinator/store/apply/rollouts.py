@@ -26,13 +26,15 @@ def steer(db: sqlite3.Connection, command: Steer, effects: Effects) -> None:
     if workload is None or workload.stopping:
         raise error(Code.WORKLOAD_NOT_FOUND, name=command.workload_id)
     if command.rollout.revision != workload.rollout.revision + 1:
-        detail = f"the replicas of {workload.spec.name} changed at the same moment"
+        detail = f"the replicas of {workload.spec.full_name} changed at the same moment"
         raise lost_race(detail)
     wanted = VersionRecord(workload.workload_id, workload.version, workload.spec, workload.env)
     if command.version != workload.version:
         stored = queries.version(db, command.workload_id, command.version)
         if stored is None:
-            detail = f"version {command.version} of {workload.spec.name} is no longer in the update history"
+            detail = (
+                f"version {command.version} of {workload.spec.full_name} is no longer in the update history"
+            )
             raise invalid_request(detail, "deploy that version again")
         wanted = stored
     become(db, workload, wanted, command.rollout, effects)

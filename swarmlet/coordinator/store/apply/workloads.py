@@ -138,8 +138,8 @@ def retry_tasks(db: sqlite3.Connection, command: RetryTasks, effects: Effects) -
     spec = replace(workload.spec, secrets=command.secrets)
     newer = "SELECT 1 FROM workload WHERE name = ? AND workload_id <> ? AND created_ms >= ?"
     if db.execute(newer, (spec.name, workload.workload_id, workload.created_ms)).fetchone():
-        detail = f"a newer workload has the name {spec.name}, so this run cannot be retried"
-        raise invalid_request(detail, f"stratoswarm inspect {spec.name}")
+        detail = f"a newer workload has the name {spec.full_name}, so this run cannot be retried"
+        raise invalid_request(detail, f"stratoswarm inspect {spec.full_name}")
     failed = db.execute(
         """
         SELECT assignment_id, node_uid, reason
@@ -149,8 +149,8 @@ def retry_tasks(db: sqlite3.Connection, command: RetryTasks, effects: Effects) -
         (workload.workload_id,),
     ).fetchall()
     if not failed:
-        hint = f"to run all tasks again after they have finished, use  stratoswarm trigger {spec.name}"
-        raise invalid_request(f"no task of {spec.name} has failed", hint)
+        hint = f"to run all tasks again after they have finished, use  stratoswarm trigger {spec.full_name}"
+        raise invalid_request(f"no task of {spec.full_name} has failed", hint)
     check_needs(db, spec)
     db.execute("UPDATE workload SET spec = ? WHERE workload_id = ?", (rows.text(spec), workload.workload_id))
     effects.workload(workload.workload_id)

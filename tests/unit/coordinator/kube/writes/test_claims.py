@@ -83,8 +83,9 @@ async def test_a_pod_whose_claims_are_on_two_nodes_is_refused(tmp_path) -> None:
 async def test_a_claim_whose_user_waits_for_a_node_gets_no_second_volume(tmp_path) -> None:
     async with kube_api(tmp_path) as kube:
         assert await deploy(kube, claim(), user("writer", "store")) == (200, "")
-        assert await deploy(kube, claim(), user("reader", "store")) == (400, "SWL-400")
-        assert await deploy(kube, claim(), user("reader", "store"), user("writer", "store")) == (200, "")
+        assert await deploy(kube, claim(), user("reader", "store")) == (200, "")
+        specs = [row.spec for row in kube.parts.cluster.workloads.values()]
+        assert [spec.volumes[0].of or spec.name for spec in specs] == ["writer", "writer"]
 
 
 def refused(*manifests: dict[str, Any]) -> dict[str, list[str]]:
