@@ -84,7 +84,7 @@ async def test_a_claim_whose_user_waits_for_a_node_gets_no_second_volume(tmp_pat
     async with kube_api(tmp_path) as kube:
         assert await deploy(kube, claim(), user("writer", "store")) == (200, "")
         assert await deploy(kube, claim(), user("reader", "store")) == (200, "")
-        specs = [row.spec for row in kube.parts.cluster.workloads.values()]
+        specs = [row.spec for row in kube.rows().values()]
         assert [spec.volumes[0].of or spec.name for spec in specs] == ["writer", "writer"]
 
 
