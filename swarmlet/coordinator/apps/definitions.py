@@ -12,7 +12,7 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.apps.records import Definition
+from swarmlet.coordinator.apps.records import Definition, PullSchedule
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.spec import ImageHealth, Mode, Secret
@@ -27,9 +27,6 @@ from swarmlet.model.workload import (
     served_ports,
     with_schedule_of,
 )
-
-#: The times at which an app pulls its images, with their time zone.
-PullSchedule = tuple[str, str]
 
 
 def is_same_definition(one: WorkloadSpec, other: WorkloadSpec) -> bool:

@@ -10,6 +10,9 @@ import msgspec
 from swarmlet.model.records import InstanceId, VersionRecord
 from swarmlet.model.requests import AppSource
 
+#: The times at which an app pulls its images, with their time zone.
+PullSchedule = tuple[str, str]
+
 
 class DefinitionKey(NamedTuple):
     """Names a definition: its app, its service, and the revision that brought it."""
@@ -114,6 +117,7 @@ class Instance(msgspec.Struct, frozen=True):
         volumes: For each volume of the whole app, the name on nodes under which it is stored. It stays when
             the service that had this name is renamed or removed.
         keeps_schedule: Whether its backup schedule was set by itself, so that a file without one leaves it.
+        pulls: When it pulls its images; ``None`` until a deployment says so, and its workloads then tell.
     """
 
     instance_id: InstanceId
@@ -126,6 +130,7 @@ class Instance(msgspec.Struct, frozen=True):
     abandoned: tuple[str, ...] = ()
     volumes: dict[str, str] = {}
     keeps_schedule: bool = False
+    pulls: PullSchedule | None = None
 
 
 class Purpose(enum.StrEnum):
@@ -151,6 +156,7 @@ class Aim(msgspec.Struct, frozen=True, omit_defaults=True):
         failure: Why it has.
         volumes: The volumes of the whole app that are new, as the instance records them.
         keeps_schedule: The new value of that field of the instance.
+        pulls: Likewise.
     """
 
     purpose: Purpose = Purpose.DEPLOY
@@ -163,3 +169,4 @@ class Aim(msgspec.Struct, frozen=True, omit_defaults=True):
     failure: str = ""
     volumes: dict[str, str] = {}
     keeps_schedule: bool | None = None
+    pulls: PullSchedule | None = None

@@ -79,6 +79,8 @@ def retarget(app: App, instance: Instance, aim: Aim, applied: Applied) -> tuple[
     instance = replace(instance, target=target, done=done, abandoned=abandoned, volumes=volumes)
     if aim.keeps_schedule is not None:
         instance = replace(instance, keeps_schedule=aim.keeps_schedule)
+    if aim.pulls is not None:
+        instance = replace(instance, pulls=aim.pulls)
     if aim.purpose is Purpose.DEPLOY:
         return _begin_trial(app, instance, overlay(applied.before, aim.unproven), applied)
     if aim.purpose is Purpose.GIVE_UP:
@@ -136,8 +138,8 @@ def _end_trial(app: App, instance: Instance, aim: Aim, at_ms: int) -> tuple[App,
 
 def end_app(app: App, instance: Instance) -> tuple[App, Instance]:
     """Return the records of a removed app. What its jobs have done stays true of its data."""
-    removed = replace(instance, target=Target(), trials=(), versions={}, abandoned=(), keeps_schedule=False)
-    return replace(app, revisions=(), previous=None), removed
+    removed = replace(instance, target=Target(), trials=(), versions={}, abandoned=())
+    return replace(app, revisions=(), previous=None), replace(removed, keeps_schedule=False, pulls=None)
 
 
 def find_definition_of(instance: Instance, row: WorkloadRecord, version: int | None) -> int:

@@ -5,13 +5,12 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.definitions import (
-    PullSchedule,
     find_pull_schedule,
     is_job,
     may_pull,
     with_pull_schedule,
 )
-from swarmlet.coordinator.apps.records import Definition, DefinitionKey, Instance, Target
+from swarmlet.coordinator.apps.records import Definition, DefinitionKey, Instance, PullSchedule, Target
 from swarmlet.coordinator.apps.targets import find_definition_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import find_latest, list_members
@@ -69,6 +68,9 @@ def find_version(cluster: ClusterState, instance: Instance, row: WorkloadRecord,
 
 
 def find_pulls(cluster: ClusterState, instance_id: InstanceId) -> PullSchedule:
-    """Return when an instance pulls its images; a stopped service may have missed a change of that."""
+    """Return when an instance pulls its images."""
+    if (instance := cluster.apps.instances.get(instance_id)) and instance.pulls is not None:
+        return instance.pulls
+    # A stopped service may have missed a change.
     rows = [row for row in list_members(cluster, instance_id) if may_pull(row.spec)]
     return find_pull_schedule(row.spec for row in [row for row in rows if not row.stopping] or rows)

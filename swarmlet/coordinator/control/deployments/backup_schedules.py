@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.apps.definitions import PullSchedule, with_pull_schedule
-from swarmlet.coordinator.apps.records import Aim
+from swarmlet.coordinator.apps.definitions import with_pull_schedule
+from swarmlet.coordinator.apps.records import Aim, PullSchedule
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_members

@@ -11,7 +11,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.definitions import may_pull
-from swarmlet.coordinator.apps.records import Aim
+from swarmlet.coordinator.apps.records import Aim, PullSchedule
 from swarmlet.coordinator.control.access.name_checks import permitted, refuse_offsite
 from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.access.roles import Role
@@ -197,7 +197,8 @@ async def planned(
         await refuse_missing(context, [diff.spec for diff in diffs if diff.change in NEW])
     by_name = {diff.spec.name: workload_id for diff, workload_id in zip(diffs, ids, strict=False)}
     released = domain_claims.released(cluster, request)
-    aim = replace(aim, undone=tuple(sorted(jobs.undone)), volumes={**layout.volumes})
+    pulls = _find_new_pulls(cluster, request, specs) if occasion.stored is None else None
+    aim = replace(aim, undone=tuple(sorted(jobs.undone)), volumes={**layout.volumes}, pulls=pulls)
     return Plan(
         request,
         diffs,
@@ -435,7 +436,16 @@ def _list_leaving(cluster: ClusterState, request: DeployRequest, layout: Layout)
     return [replace(spec, ports=(), names=UNSET) for spec in leaving]
 
 
-def _every(request: DeployRequest) -> tuple[str, str] | None:
+def _find_new_pulls(
+    cluster: ClusterState, request: DeployRequest, specs: Sequence[WorkloadSpec]
+) -> PullSchedule | None:
+    """Return the pull schedule that a request sets, unless its app has it or has nothing to pull."""
+    pulls, instance = _every(request), cluster.apps.instances.get(cluster.apps.find_instance(request.app))
+    is_idle = request.every and not any(map(may_pull, specs))
+    return None if is_idle or (instance and instance.pulls == pulls) else pulls
+
+
+def _every(request: DeployRequest) -> PullSchedule | None:
     """Return the times and the time zone at which the cluster shall pull; refuse what is none."""
     if request.every is UNSET:
         return None
