@@ -19,8 +19,14 @@ from msgspec.structs import replace
 from swarmlet.coordinator.apps.registry import Registry
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.repeat_counter import RepeatCounter
-from swarmlet.coordinator.store.commands import NEWER_FIELDS, AnyCommand, SetDashboardDomain, UpdateNode
-from swarmlet.coordinator.store.formats import APPS_FORMAT, BASE_FORMAT, find_format
+from swarmlet.coordinator.store.commands import (
+    NEWER_FIELDS,
+    AdmitNode,
+    AnyCommand,
+    SetDashboardDomain,
+    UpdateNode,
+)
+from swarmlet.coordinator.store.formats import APPS_FORMAT, BASE_FORMAT, find_format, reduce_profile
 from swarmlet.coordinator.store.results import Change, Result
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import AdoptApps
@@ -100,8 +106,7 @@ class StateWriter:
             SwarmletError: Any error of :meth:`~swarmlet.coordinator.store.sqlite.Store.apply`.
                 ``SWL-736``: another coordinator would misread the command; ``SWL-726``: one that is away may.
         """
-        await self._refuse_newer(command)
-        to_record = self.tries.sift(command)
+        to_record = self.tries.sift(await self._fit_format(command))
         if to_record is None:
             return Result()
         try:
@@ -110,10 +115,14 @@ class StateWriter:
             self.tries.failed(to_record)
             raise
 
-    async def _refuse_newer(self, command: AnyCommand) -> None:
-        """Refuse a command that needs a later format than another coordinator has."""
-        if self._group is not None and self._group.is_mixed():
-            await self.require_format(find_format(command))
+    async def _fit_format(self, command: AnyCommand) -> AnyCommand:
+        """Return a command as every coordinator reads it; refuse one that needs a later format."""
+        if self._group is None or not self._group.is_mixed():
+            return command
+        if isinstance(command, AdmitNode | UpdateNode) and not self._cluster.keeps_apps:
+            command = replace(command, profile=reduce_profile(command.profile))
+        await self.require_format(find_format(command))
+        return command
 
     async def require_format(self, needed: int) -> None:
         """Raise as :meth:`apply` unless every coordinator reads the commands of a format."""

@@ -12,6 +12,10 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 import msgspec
+from msgspec import UNSET
+from msgspec.structs import replace
+
+from swarmlet.model.profile import Profile
 
 #: The format that every coordinator reads, which is that of ``compatibility.OLDEST_RELEASE``.
 BASE_FORMAT: Final = 21
@@ -95,6 +99,11 @@ ADDED: Final[Mapping[str, int]] = {
     "Asked.returns": 23,
     "History.version": 23,
     "Rollout.inherited": 23,
+    "BackupPolicy.before_deploy": 23,
+    "BackupPolicy.include": 23,
+    "BackupPolicy.exclude": 23,
+    "Kept.folder": 23,
+    "Lent.common": 23,
 }
 
 # msgspec resolves the annotations of a struct anew for each call.
@@ -105,6 +114,13 @@ def find_format(command: object, added: Mapping[str, int] = ADDED) -> int:
     """Return the earliest format that has everything in a command."""
     names = _list_names(command) if added else ()
     return max((added.get(name, BASE_FORMAT) for name in names), default=BASE_FORMAT)
+
+
+def reduce_profile(profile: Profile) -> Profile:
+    """Return a node's profile without what needs ``APPS_FORMAT``, since a node's report cannot be refused."""
+    devices = tuple(replace(lent, common=UNSET) for lent in profile.devices)
+    volumes = profile.volumes and tuple(volume for volume in profile.volumes if not volume.folder)
+    return replace(profile, devices=devices, volumes=volumes)
 
 
 def _list_names(value: object) -> Iterator[str]:

@@ -7,6 +7,7 @@ from unittest.mock import AsyncMock, Mock
 
 import msgspec
 import pytest
+from msgspec.structs import replace
 
 from swarmlet.coordinator.state import state_writer
 from swarmlet.coordinator.state.state_writer import StateWriter
@@ -14,7 +15,10 @@ from swarmlet.coordinator.store import formats, schema
 from swarmlet.coordinator.store.commands import SetApiPort
 from swarmlet.coordinator.store.formats import ADDED, BASE_FORMAT, find_format
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.devices import Lent
 from swarmlet.model.spec import Mode
+from swarmlet.model.volumes import Kept
+from tests.fakes import records
 from tests.integration import released
 from tests.unit.coordinator.store import stored_structures
 from tests.unit.coordinator.store.stored_structures import STORED, list_structures
@@ -91,6 +95,15 @@ async def test_the_writer_refuses_a_newer_command_while_a_coordinator_is_older(m
         with pytest.raises(SwarmletError, match="two") as refusal:
             await writer.apply(SetApiPort(at_ms=1, actor="root", address=""))
     assert refusal.value.code == "SWL-736"
+
+
+def test_a_reduced_profile_is_read_by_the_last_release() -> None:
+    volumes = Kept("db", 0, "data"), Kept("db", 0, "host-folder.films", folder="/films")
+    devices = (Lent("films", path="/films", common=True),)
+    profile = replace(records.profile(), devices=devices, volumes=volumes)
+    reduced = formats.reduce_profile(profile)
+    assert (find_format(profile), find_format(reduced)) == (formats.APPS_FORMAT, BASE_FORMAT)
+    assert (reduced.volumes, reduced.devices) == (volumes[:1], (Lent("films", path="/films"),))
 
 
 async def test_a_store_that_keeps_apps_asks_no_absent_coordinator_for_that_format() -> None:
