@@ -130,20 +130,24 @@ def owners_by_node(cluster: ClusterState, application: Application) -> dict[str,
 def _place_owners(cluster: ClusterState, application: Application) -> Iterator[tuple[str, Owner]]:
     for row, number, owner in list_owners(application):
         if row.spec.mode is Mode.DAEMON:
-            numbers = dict.fromkeys(cluster.homes.last_used(owner.workload, 0), 0)
-            if (
-                owner.folder and for_node(row.spec).mode is None
-            ):  # its nodes go by the numbers of its replicas
-                numbers = {
-                    one.node_uid: one.replica
-                    for one in cluster.latest(row.workload_id).values()
-                    if is_live(one)
-                }
-            for node_uid, replica in numbers.items():
+            for node_uid, replica in _find_daemon_replicas(cluster, row, owner).items():
                 tree = owner_of(row.spec, 0, ON_NODE + cluster.nodes[node_uid].name).tree
                 yield node_uid, replace(owner, replica=replica, tree=tree)
         elif node := node_of(cluster, row, number):
             yield node.node_uid, owner
+
+
+def _find_daemon_replicas(cluster: ClusterState, row: WorkloadRecord, owner: Owner) -> dict[str, int]:
+    """Return the number under which each node has some data of a daemon, also of a stopped one."""
+    if not owner.folder or for_node(row.spec).mode is not None:
+        return dict.fromkeys(cluster.homes.last_used(owner.workload, 0), 0)
+    # Nodes are not told that this is a daemon, so they go by the numbers of its replicas.
+    keys = (key for key in cluster.homes.list_keys(owner.workload) if key[2] == owner.only)
+    uses = sorted(
+        (copy.used_ms, uid, key[1]) for key in keys for uid, copy in cluster.homes.copies(key).items()
+    )
+    live = {one.node_uid: one.replica for one in cluster.latest(row.workload_id).values() if is_live(one)}
+    return {uid: number for _, uid, number in uses} | live
 
 
 def volumes_on(node: NodeRecord, replicas: Iterable[Owner]) -> list[Kept]:

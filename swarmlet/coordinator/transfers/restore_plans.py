@@ -271,6 +271,18 @@ def idle_warnings(names: Collection[str]) -> Iterator[WarningText]:
         )
 
 
+def warn_of_missing_folders(
+    specs: Sequence[WorkloadSpec], restored: Mapping[str, Owner]
+) -> Iterator[WarningText]:
+    """Yield a warning if an app writes to host folders that its backup lacks, as those of 0.4.0 do."""
+    present = {owner.only for owner in restored.values()}
+    folders = (one for spec in specs for one in spec.data_folders if name_folder_volume(one) not in present)
+    if names := sorted({one.host_path or one.name for one in folders}):
+        yield Harmless.KEEPS_MORE.note(
+            f"the backup does not contain the host folder {few(names, 5)}, so its files stay as they are"
+        )
+
+
 def describe_reruns(jobs: Iterable[WorkloadSpec]) -> Iterator[str]:
     """Yield a sentence if a restore runs jobs, such as a migration."""
     if names := sorted(job.own_name for job in jobs):
@@ -309,7 +321,8 @@ def _node_for(
         demand = total_of((spec, 1) for spec in group.values())
         if wanted is not None and (conflict := unmet(demand.constraints, wanted)):
             detail = f"the constraints in the backup do not allow {names} on {wanted.name}: {conflict.reason}"
-            raise invalid_request(detail, "restore the app to a node that meets its constraints")
+            pinned = total_of((_pin_to(spec, wanted), 1) for spec in group.values())
+            raise invalid_request(detail, remedy(cluster, pinned) or "restore it to a node that meets them")
         if any(pin_of(spec) for spec in group.values()) and wanted is None:
             raise invalid_request(
                 f"no node can run {names}: {node}", "to restore on another node, add  --to NODE"
@@ -317,6 +330,10 @@ def _node_for(
         advice = remedy(cluster, demand) or last_resort(cluster, demand)
         raise invalid_request(f"no node can run {names}: {node}", advice)
     return node
+
+
+def _pin_to(spec: WorkloadSpec, node: NodeRecord) -> WorkloadSpec:
+    return replace(spec, constraints=(*spec.constraints, f"name=={node.name}"))
 
 
 def followers(rows: Iterable[WorkloadRecord], places: Mapping[str, Iterable[Owner]]) -> dict[Replica, str]:

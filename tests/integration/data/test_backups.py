@@ -140,6 +140,7 @@ def test_backups_go_to_a_lent_folder_and_a_failed_one_deletes_none(world: World,
     world.device("nas", token=world.token("--allow", "device"), SWARM_FOLDERS=f"backups={folder}")
     world.wait_state("nas", "ready")
     backup = ("volume", "backup", "shop", "--folder", "backups", "--keep", "2")
+    assert "deleted" not in world.stratoswarm_ok(*backup), "damaged files do not count as backups"
     assert "deleted shop-20200101T000000Z.tar" in world.stratoswarm_ok(*backup)
     kept = sorted(folder.iterdir())
     assert len(kept) == 2

@@ -221,7 +221,7 @@ def test_a_copy_changes_nothing_of_its_original(
         "a", token=world.token("--allow", "docker,device"), SWARM_FOLDERS=f"films={tmp_path / 'films'}"
     )
     world.wait_state("a", "ready")
-    writes = ["sh", "-c", "echo $$VERSION; echo $$VERSION > /films/last; exec sleep 600"]
+    writes = ["sh", "-c", "echo $$VERSION > /films/last && echo wrote $$VERSION; exec sleep 600"]
     web = {"image": tag, "command": writes, "volumes": ["data:/d", f"{tmp_path / 'films'}:/films"]}
     task = {"image": tag, "command": ["true"], "restart": "no", "volumes": ["data:/d"], "depends_on": ["web"]}
     project = {"name": app, "services": {"web": web | QUICK, "init": task}, "volumes": {"data": None}}
@@ -234,8 +234,7 @@ def test_a_copy_changes_nothing_of_its_original(
         push("new")
         before = images()
         world.stratoswarm_ok("volume", "restore", backup, "--as", "look")
-        eventually(lambda: "Read-only" in world.stratoswarm("logs", "look/web").stdout, "the copy trying")
-        assert "old" in world.stratoswarm_ok("logs", "look/web").split()
+        eventually(lambda: "wrote old" in world.stratoswarm("logs", "look/web").stdout, "the copy writing")
         assert (images().keys() - before.keys(), images()[tag]) == ({f"{tag}-look"}, before[tag])
         assert (tmp_path / "films/last").read_text() == "new\n"
         (tmp_path / "other.yaml").write_text(f"app: other\n{SLEEPER}")

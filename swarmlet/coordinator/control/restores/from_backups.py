@@ -51,6 +51,7 @@ from swarmlet.model.records import NodeRecord
 from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.warning_classes import WarningText
 from swarmlet.model.workload import WorkloadSpec
+from swarmlet.transfer.archive import Manifest
 from swarmlet.transfer.backup_folder import MOST_LISTED
 from swarmlet.transfer.restore import restore
 from swarmlet.transfer.restore_choices import check_options
@@ -113,17 +114,20 @@ async def from_folder(context: Context, ref: str, request: FolderRestoreRequest)
 
     async def work(job: Job) -> None:
         async with opened(context, lender, wanted, job, early=not request.dry_run) as source:
-            manifest, apps = source.summary.manifest, context.services.cluster.apps
-            inside = manifest.origin.app or manifest.name
-            is_other = manifest.name != to_node_name(app) or (
-                inside != wanted.name and manifest.origin.app and apps.find(wanted.name)
-            )
-            if is_other and request.replace and not (request.name or request.dry_run):
-                detail = f"the file is named after {app}, but contains a backup of {inside}"
-                raise invalid_request(detail, f"to restore that app, add  --as {inside}")
+            if request.replace and not (request.name or request.dry_run):
+                _refuse_other_app(context, wanted.name, source.summary.manifest)
             await run(context, source, request, job)
 
     return transfers.start_job(context, f"the restore of {app}", (), work, can_cancel=True)
+
+
+def _refuse_other_app(context: Context, ref: str, manifest: Manifest) -> None:
+    """Refuse a backup that would replace another app than the one that its file or the request names."""
+    app, inside = _app_of(ref), manifest.origin.app or manifest.name
+    is_namesake = manifest.origin.app and inside != ref and context.services.cluster.apps.find(ref)
+    if is_namesake or manifest.name != to_node_name(app):
+        detail = f"the file is named after {app}, but contains a backup of {inside}"
+        raise invalid_request(detail, f"to restore that app, add  --as {inside}")
 
 
 async def add_upload(

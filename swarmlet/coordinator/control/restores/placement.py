@@ -194,6 +194,7 @@ class Restore(NamedTuple):
             warnings=(
                 *host_changes.restore_warnings(cluster, request.deployment.app, running or specs),
                 *kept_settings.domain_warnings(cluster, running or specs),
+                *restore_plans.warn_of_missing_folders(() if request.only else specs, owners),
                 *restore_plans.idle_warnings(idle),
             ),
         )
