@@ -61,6 +61,8 @@ def _fields(payload: bytes | None) -> dict[str, object]:
         decoded["objects"] = ", ".join(map(_object_summary, decoded.get("objects", ())))
         steps = (_fields(msgspec.msgpack.encode(step)) for step in decoded.get("steps", ()))
         decoded["steps"] = "; ".join(f"{step['c']} {_detail(step)}" for step in steps)
+    if isinstance(aim := decoded.get("aim"), dict):  # its other fields have names that only nodes use
+        decoded["aim"] = ": ".join(filter(None, (aim.get("purpose"), aim.get("failure"))))
     steer = decoded.get("steer")
     if isinstance(steer, dict):
         decoded["workload_id"] = steer["workload_id"]
