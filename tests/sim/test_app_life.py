@@ -312,11 +312,34 @@ def restore_one_volume_of_a_renamed_service(life: Life) -> None:
     life.restore_data(life.backups[0])
 
 
+@story
+def keep_the_pull_schedule_while_all_services_change(life: Life) -> None:
+    life.deploy(pulls=True)
+    life.stop_service("db")
+    del life.file["db"]
+    life.deploy(pulls=False)
+    life.stop()
+    life.start()
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:
         life.deploy()
         tell(life)
+
+
+def test_a_removed_app_is_not_split_between_the_nodes_of_its_old_volumes() -> None:
+    with begin_life() as life:
+        life.deploy()
+        life.back_up()
+        life.add_service("cache", "files")
+        life.deploy()
+        life.restore(life.backups[0], elsewhere=True)
+        life.remove(with_volumes=False)
+        with pytest.raises(BrokenPromiseError, match="cache would not run with the rest of shop on b"):
+            life.deploy()
+        assert life.world.list_running() == []
 
 
 # ---- what is still broken
@@ -329,7 +352,7 @@ def known(promise: Promise, operation: str):
     return lambda tell: KNOWN.setdefault((promise, operation), tell)
 
 
-@known(Promise.DATA, "rm")
+@known(Promise.DATA, "interrupted rm")
 def lose_the_leader_while_removing_volumes(life: Life) -> None:
     life.mishap, life.world.leader_away_s = Mishap("leader", 1), 300
     life.remove(with_volumes=True)

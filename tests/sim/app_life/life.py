@@ -158,7 +158,8 @@ class Life:
         def whole(app: App) -> list[App]:
             started = {one.service for one in self._programs[began:] if one.image in _list_images(file)}
             choices = [started - {name}] if is_sure else _list_subsets(others)
-            return [app.fail_to_deploy(file, opened) for opened in choices]
+            back = [(app.fail_to_deploy(file, opened), opened) for opened in choices]
+            return [after for one, opened in back for after in (one, one.keep_renames(file, opened))]
 
         self._deploy("bad deploy", file, ("--prune",) * prune, whole)
 
@@ -283,7 +284,8 @@ class Life:
         """Run an operation, check what follows unless the next one overlaps it, and return its exit code."""
         mishap, self.mishap = self.mishap, None
         is_undisturbed = self.is_calm and mishap is None
-        self._pending.append(operation)
+        name = f"interrupted {operation.name}" if mishap else operation.name
+        self._pending.append(operation._replace(name=name))
         code = self._run(operation.words, mishap)
         is_overlapped = mishap is not None and mishap.kind == "overlap"
         if not is_overlapped:
@@ -325,6 +327,8 @@ class Life:
         asking = [operation for operation in self._pending if program.image in operation.jobs]
         if not asking:
             self._wrong_jobs.append(f"{program.image} ran, but belongs to no revision of an operation")
+        elif not self.is_surely(lambda app: not app.current or name.removesuffix("-job") in app.current):
+            return  # a job that has left the app is a new one when it returns
         elif done and (done[-1] == program.image or not any(one.may_migrate for one in asking)):
             self._wrong_jobs.append(f"{program.image} ran on data that had {done[-1]}")
 

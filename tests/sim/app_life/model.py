@@ -79,6 +79,16 @@ class App(NamedTuple):
             stopped=self.stopped.difference(file),
         )
 
+    def keep_renames(self, file: File, opened: Collection[str]) -> App:
+        """Keep the services in ``opened`` that a bad file has renamed: their tags may mean newer images."""
+        volumes = {part.volume for part in self.services.values()} - {""}
+        new = {name: part for name, part in file.items() if name not in self.current and name not in JOBS}
+        heirs = {name: part for name, part in new.items() if name in opened and part.volume in volumes}
+        taken = {part.volume for part in heirs.values()}
+        kept = {name: part for name, part in self.current.items() if name in JOBS or part.volume not in taken}
+        renamed = self._replace(current=kept | heirs, previous={}, stopped=self.stopped.intersection(kept))
+        return renamed if heirs else self
+
     def roll_back(self) -> App:
         return self._replace(current=self.previous, previous=self.current) if self.previous else self
 

@@ -2,7 +2,8 @@
 
 A new service renames one that has left the file if it writes to one of its volumes, or if it has its image
 and the old one has data of its own, such as a volume that the image declares. The old service ends first. The
-new one takes its name on nodes, and with that all of its volumes.
+new one takes its name on nodes, and with that all of its volumes, unless another program would so get data
+that is the old one's alone.
 """
 
 from __future__ import annotations
@@ -76,8 +77,12 @@ def find_renames(
         if heir in names or old.own_name in services:
             continue
         rivals = [new[other].name for like, same, other in matches if (like, same) == (match, row)]
-        finder.refuse_unclear(row, sorted({*rivals} - names.keys()))
-        if not cluster.whole.homes.has_any(name) and may_hold_name(cluster.whole, old, {row.workload_id}):
+        if match.has_same_repository:
+            finder.refuse_unclear(row, sorted({*rivals} - names.keys()))
+        is_free = not cluster.whole.homes.has_any(name) and may_hold_name(
+            cluster.whole, old, {row.workload_id}
+        )
+        if is_free and (match.has_same_repository or not finder.has_own_data(row)):
             names[heir] = old.name
         services[old.own_name] = heir
     writers = {row.spec.own_name: new[name].name for match, row, name in matches[::-1] if match.shares_volume}

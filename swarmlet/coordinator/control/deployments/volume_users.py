@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from swarmlet.coordinator.scheduling.colocation import members_of
 from swarmlet.coordinator.scheduling.shared_volumes import rows_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.volume_owners import name_volume
 from swarmlet.errors import usage_error
@@ -41,25 +41,35 @@ def refuse_apart(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> None:
 
 
 def refuse_split(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> None:
-    """Refuse a service that joins its app, if its earlier data is on another node than the app."""
-    members = members_of(cluster, cluster.apps.find_instance(specs[0].app)) if specs else []
-    homes = [home for row in members if not is_over(cluster, row) and (home := home_of(cluster, row, 0))]
-    present = {row.spec.name for row in members if not is_over(cluster, row)}
-    for spec in (one for one in specs if homes and one.together and one.name not in present):
-        keys = {*_keys([spec]), *cluster.homes.list_keys(spec.name)} if spec.mode is not Mode.DAEMON else ()
-        for key in sorted(keys):
-            copies = {uid: copy for uid, copy in cluster.homes.copies(key).items() if not copy.lost}
-            if copies and homes[0].node_uid not in copies:
-                node, name = (
-                    cluster.called(max(copies, key=lambda uid: copies[uid].used_ms)),
-                    name_volume(cluster, key),
-                )
-                raise usage_error(
-                    f"{spec.own_name} would not run with the rest of {spec.app} on {homes[0].name}, because"
-                    f" its volume {key[2]} is on {node}",
-                    f"to go on with that data, run  stratoswarm migrate {spec.app} --to {node};  to start"
-                    f" empty, run  stratoswarm volume rm {name} --node {node}",
-                )
+    """Refuse a service that joins its app, if its earlier data is on another node than the app's.
+
+    An app that was removed is on the node where it used a volume last.
+    """
+    members = list_members(cluster, cluster.apps.find_instance(specs[0].app)) if specs else []
+    members = sorted((row for row in members if row.spec.together), key=lambda row: is_over(cluster, row))
+    is_running = any(not is_over(cluster, row) for row in members)
+    present = {row.spec.name for row in members if not (is_running and is_over(cluster, row))}
+    joining = [
+        (spec, key, uses)
+        for spec in specs
+        if spec.together and spec.name not in present and spec.mode is not Mode.DAEMON
+        for key in sorted({*_keys([spec]), *cluster.homes.list_keys(spec.name)})
+        if (uses := {uid: one.used_ms for uid, one in cluster.homes.copies(key).items() if not one.lost})
+    ]
+    if members:
+        homes = (home_of(cluster, row, 0) for row in members if row.spec.name in present)
+        home = next((node.node_uid for node in homes if node), "")
+    else:
+        home = max(((ms, uid) for _, _, uses in joining for uid, ms in uses.items()), default=(0, ""))[1]
+    for spec, key, uses in (one for one in joining if home and home not in one[2]):
+        node = cluster.called(max(uses, key=uses.__getitem__))
+        way = f"run  stratoswarm migrate {spec.app} --to {node}" if members else "add  x-together: false"
+        raise usage_error(
+            f"{spec.own_name} would not run with the rest of {spec.app} on {cluster.called(home)}, because"
+            f" its volume {key[2]} is on {node}",
+            f"to go on with that data, {way};  to start empty, run  stratoswarm volume rm"
+            f" {name_volume(cluster, key)} --node {node}",
+        )
 
 
 def _keys(specs: Iterable[WorkloadSpec]) -> set[Key]:
