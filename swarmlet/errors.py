@@ -1031,14 +1031,8 @@ class Code:
     RESTORE_UNFINISHED: Final = _entry(
         "SWL-581", WorkError, Exit.FAILED,
         "{name} did not finish: {detail}",
-        "the volumes on {nodes} are restored, and the previously deployed version runs with them",
+        "the app is stopped, because volumes on {nodes} may already be restored",
         "fix the problem, and run the same command again with  --replace",
-    )
-    RESTORE_UNCERTAIN: Final = _entry(
-        "SWL-556", UnreachableError, Exit.UNREACHABLE,
-        "{node} went offline during the last step of {name}",
-        "no volume is damaged, but some may not have been replaced yet",
-        "when {node} is back, run the same command again with  --replace",
     )
     TRANSFER_FORGOTTEN: Final = _entry(
         "SWL-582", UnreachableError, Exit.UNREACHABLE,

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
 from functools import partial
 
-from swarmlet.client import applications, wait
+from swarmlet.client import applications, transfers, wait
 from swarmlet.client.api import Api
 from swarmlet.client.polling import wait_until
 from swarmlet.client.reporter import Reporter
@@ -17,10 +16,7 @@ from swarmlet.model.volume_list import VolumeView
 
 def volumes_of(api: Api, name: str) -> list[VolumeView]:
     """Return the volumes of an application, or of the workload of this name that has none."""
-    return _owned_by(name, api.volumes.list().items)
-
-
-def _owned_by(name: str, items: Sequence[VolumeView]) -> list[VolumeView]:
+    items = api.volumes.list().items
     of_app = [one for one in items if one.app and one.app in {name, to_node_name(name)}]
     return of_app or [one for one in items if not one.app and one.workload == name]
 
@@ -37,7 +33,8 @@ def remove(api: Api, name: str, reporter: Reporter, *, with_volumes: bool) -> li
             "to turn off-site copies off:  stratoswarm offsite off",
         )
     if with_volumes:
-        _refuse_absent_nodes(api, name)
+        transfers.follow(api, reporter, api.deployments.remove_with_volumes(name).items[0])
+        return []
     removed = api.deployments.remove(name)
     applications.remove_objects(filter(None, [removed.app]), api)
     for change in removed.items:
@@ -47,29 +44,8 @@ def remove(api: Api, name: str, reporter: Reporter, *, with_volumes: bool) -> li
     try:
         names = {change.name for change in removed.items}
         listed = (one for one in api.volumes.list().items if one.app == removed.app)
-        volumes = [one for one in listed if one.app or one.workload in names]
+        return [one for one in listed if one.app or one.workload in names]
     except SwarmletError as refusal:
         if refusal.code != Code.OUTSIDE_THE_SCOPE:
             raise
         return []
-    if with_volumes:
-        _remove_volumes(api, volumes)
-    return [] if with_volumes else volumes
-
-
-def _refuse_absent_nodes(api: Api, name: str) -> None:
-    """Refuse to remove only some copies: an old one that stayed would become the application's data."""
-    listed = api.volumes.list()
-    own = _owned_by(name, listed.items)
-    if away := next((one for one in own if one.node in listed.silent and not one.lost), None):
-        raise usage_error(
-            f"nothing was removed, because {away.node} holds a volume of {name} and is not responding",
-            f"start {away.node}; if it is lost, first run  stratoswarm rm {name}  and then,"
-            f" as an administrator,  stratoswarm nodes rm {away.node}",
-        )
-
-
-def _remove_volumes(api: Api, volumes: Iterable[VolumeView]) -> None:
-    """Remove old copies first, so that the newest one stays if any does."""
-    for volume in sorted(volumes, key=lambda one: (not one.leftover, one.used_ms)):
-        api.volumes.remove(volume.node_uid, volume.workload, volume.replica, volume.name)

@@ -21,7 +21,7 @@ from swarmlet.coordinator.api.https_setup import ApiPort
 from swarmlet.coordinator.api.server import served
 from swarmlet.coordinator.authority import clock_recovery
 from swarmlet.coordinator.authority.ca import Authority
-from swarmlet.coordinator.control import app_adoption, problems
+from swarmlet.coordinator.control import app_adoption, operations, problems
 from swarmlet.coordinator.control.context import Services
 from swarmlet.coordinator.control.domains import domains_of
 from swarmlet.coordinator.control.images.pull_loop import PullLoop
@@ -148,6 +148,7 @@ class Coordinator:
             Part(operate=lambda _: wiring.transfers.run(), notes=wiring.transfers.notes),
             Part(operate=lambda _: wiring.node_updates.run(), notes=wiring.node_updates.notes),
             Part(operate=app_adoption.run),
+            Part(operate=operations.resume_all),
             Part(operate=leased.run),
             Part(operate=proxy_start.run),
             Part(operate=partial(_serve_dashboard, wiring.relay)),

@@ -257,6 +257,7 @@ class Wiring:
         self.sweep = EphemeralSweep(store, state_writer, cluster, registry, clock, clock.proven_ms)
         steps = Steps(cluster, self.members, state_writer, store, self.content, clock, self.planning.wake)
         self.transfers = Transfers(steps, tasks, config.directory / coordinator_paths.RESTORING)
+        self.transfers.load(snapshot.operations)
         self.node_updates = NodeUpdates(
             UpdateParts(
                 cluster, self.members, state_writer, store, self.content, clock, tasks, hub.update_event,

@@ -117,6 +117,14 @@ class FolderRestoreRequest(RestoreOptions, frozen=True, kw_only=True):
     node: Annotated[Name, limits(flag="--node")] = ""
 
 
+class ConfirmedRecovery(msgspec.Struct, frozen=True, kw_only=True):
+    """One row of the dry run of a recovery: its ``app``, the node that it goes ``to``, and its ``backup``."""
+
+    app: Name
+    to: Name
+    backup: Annotated[str, limits(max_length=255)] = ""
+
+
 class RecoverRequest(msgspec.Struct, frozen=True, kw_only=True):
     """``POST /v1/nodes/{ref}/recover``: restore the applications of a lost node from their newest backups.
 
@@ -125,12 +133,14 @@ class RecoverRequest(msgspec.Struct, frozen=True, kw_only=True):
         apps: The applications; by default all that are not stopped.
         folder: One more folder in which to look for backups.
         dry_run: Whether to only check the backups, and say what would happen.
+        confirmed: The plan that the user has agreed to. An app that cannot follow it fails unchanged.
     """
 
     to: Annotated[Name, limits(flag="--to")] = ""
     apps: Annotated[tuple[Name, ...], limits(max_length=1000, flag="--app")] = ()
     folder: Annotated[Name, limits(flag="--folder")] = ""
     dry_run: Annotated[bool, limits(flag="--dry-run")] = False
+    confirmed: Annotated[tuple[ConfirmedRecovery, ...], limits(max_length=1000)] | UnsetType = UNSET
 
 
 class RecoveryState(enum.StrEnum):
@@ -231,7 +241,7 @@ class RestorePlan(View, frozen=True, kw_only=True):
 
 
 class TransferView(msgspec.Struct, frozen=True, kw_only=True):
-    """A backup, restore or move that the coordinator carries out; it forgets them when it restarts.
+    """A backup, restore, move or removal. It outlasts its coordinator once it has begun to change data.
 
     ``stage`` says what happens now, or what came of it. A failure has a ``code`` of the catalogue and its
     ``fields``. ``changes`` are those that a restore deployed; ``warnings`` say what a copy lacks, and

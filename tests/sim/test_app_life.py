@@ -1,7 +1,6 @@
 """An app keeps the promises of ``app_life/life.py`` through any sequence of operations and failures.
 
-``KNOWN`` lists where the product still breaks one. Each row has a case that is expected to fail, so a repair
-shows, and the row then has to go. For more lives: ``make explore TIMES=100 TESTS=FILE``.
+For more lives: ``make explore TIMES=100 TESTS=FILE``.
 """
 
 from __future__ import annotations
@@ -21,16 +20,9 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         metafunc.parametrize("number", range(LIVES * (metafunc.config.getoption("--explore") or 1)))
 
 
-def test_a_random_life_breaks_no_other_promise(seed, number) -> None:
-    def is_known(broken: BrokenPromiseError) -> bool:
-        return any((broken.promise, operation) in KNOWN for operation in broken.operations)
-
-    with begin_life(is_known) as life:
-        try:
-            User(life, random.Random(f"{seed}/{number}")).live(STEPS)
-        except BrokenPromiseError as broken:
-            if not is_known(broken):
-                raise
+def test_a_random_life_breaks_no_promise(seed, number) -> None:
+    with begin_life() as life:
+        User(life, random.Random(f"{seed}/{number}")).live(STEPS)
 
 
 def test_an_ordinary_life_keeps_every_promise() -> None:
@@ -340,28 +332,3 @@ def test_a_removed_app_is_not_split_between_the_nodes_of_its_old_volumes() -> No
         with pytest.raises(BrokenPromiseError, match="cache would not run with the rest of shop on b"):
             life.deploy()
         assert life.world.list_running() == []
-
-
-# ---- what is still broken
-
-#: The shortest story of each promise that an operation still breaks.
-KNOWN = {}
-
-
-def known(promise: Promise, operation: str):
-    return lambda tell: KNOWN.setdefault((promise, operation), tell)
-
-
-@known(Promise.DATA, "interrupted rm")
-def lose_the_leader_while_removing_volumes(life: Life) -> None:
-    life.mishap, life.world.leader_away_s = Mishap("leader", 1), 300
-    life.remove(with_volumes=True)
-
-
-@pytest.mark.parametrize("row", KNOWN, ids=lambda row: f"{KNOWN[row].__name__}-{row[0].name}")
-def test_a_known_fault_is_still_there(row) -> None:
-    with begin_life(lambda broken: broken.promise is not row[0]) as life:
-        life.deploy()
-        with pytest.raises(BrokenPromiseError) as broken:
-            KNOWN[row](life)
-    assert (broken.value.promise, broken.value.operations[-1]) == row, broken.value

@@ -296,6 +296,9 @@ def test_a_database_of_format_23_has_an_app_with_its_source_revisions_and_done_j
     assert [bool(one.failure) for one in app.revisions] == [False, False, True]
     assert (instance.target.services, app.previous.revision) == ({"web": 1, "seed": 1, "store": 2}, 1)
     assert instance.done == {"seed": instance.workloads["seed"]}
+    assert [(one.kind, one.view.restored, one.holds) for one in found.operations] == [
+        ("restore", "shop", None)
+    ]
     assert {one.key[1:]: one.has_succeeded for one in found.definitions} == {
         ("web", 1): False, ("db", 1): False, ("seed", 1): True, ("store", 2): False, ("web", 3): False,
     }  # fmt: skip

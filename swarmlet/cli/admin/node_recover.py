@@ -16,7 +16,13 @@ from swarmlet.client import restores, transfers
 from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, Exit, error
-from swarmlet.model.backups import RecoverRequest, RecoveryState, RecoveryView, TransferView
+from swarmlet.model.backups import (
+    ConfirmedRecovery,
+    RecoverRequest,
+    RecoveryState,
+    RecoveryView,
+    TransferView,
+)
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
 
@@ -57,7 +63,9 @@ def recover(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         return Exit.DONE
     if not args.yes:
         _ask(args.node, planned, api, render)
-    done = restores.recover(api, args.node, replace(request, apps=tuple(one.app for one in planned)), render)
+    confirmed = tuple(ConfirmedRecovery(app=one.app, to=one.to, backup=one.backup) for one in planned)
+    request = replace(request, apps=tuple(one.app for one in planned), confirmed=confirmed)
+    done = restores.recover(api, args.node, request, render)
     return _report(args, done, [one.app for one in plan.recovery if one not in planned], api, render)
 
 

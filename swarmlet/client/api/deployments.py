@@ -62,6 +62,10 @@ class DeploymentsRoutes(Routes):
         """Stop an application and remove it; its volumes stay."""
         return self._transport.change(DeploymentView, "DELETE", f"/v1/applications/{part(app)}")
 
+    def remove_with_volumes(self, app: str) -> TransferList:
+        """Begin to remove an application and to delete its volumes."""
+        return self._transport.change(TransferList, "DELETE", f"/v1/applications/{part(app)}/volumes")
+
     def dry_run(self, request: SubmitRequest) -> DeploymentView:
         """Return where a single workload would run."""
         return self._transport.change(DeploymentView, "POST", "/v1/workloads/dry-run", request)

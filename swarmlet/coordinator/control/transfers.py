@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 
+from msgspec.structs import replace
+
+from swarmlet.coordinator.apps.operations import Operation
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.context import Context
@@ -23,7 +26,7 @@ from swarmlet.coordinator.transfers.application_lookup import (
 )
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.move_plans import Unit
-from swarmlet.coordinator.transfers.moves import Move
+from swarmlet.coordinator.transfers.moves import Move, MovePlan, PlannedMove
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.coordinator.transfers.working_versions import data_images, for_backup
 from swarmlet.errors import invalid_request
@@ -191,14 +194,24 @@ async def move(context: Context, request: MoveRequest) -> TransferList:
     for unit, target in moves:
         await record(context, unit.name, f"migrate --to {target.name}", unit.source.name)
 
-    async def work(job: Job) -> None:
-        for unit, target in moves:
-            await Move(_steps(context), unit, target, job).run()
-        if not request.workload:
-            await _drain(context, node)
-
+    planned = tuple(PlannedMove.of_unit(unit, target) for unit, target in moves)
+    plan = MovePlan(context.actor, planned, drains="" if request.workload else node.node_uid)
     name = f"the move of {units[0].name}" if request.workload else f"the drain of {node.name}"
-    return start_job(context, name, workloads, work)
+    return start_job(context, name, workloads, partial(_move_all, context, plan))
+
+
+async def resume(context: Context, stored: Operation, job: Job) -> None:
+    """Go on with the move that an earlier leader has committed, and with those that were to follow it."""
+    plan = _steps(context).read_plan(stored, MovePlan)
+    await Move(_steps(context), plan, job).resume()
+    await _move_all(context, MovePlan(plan.actor, plan.moves[1:], plan.drains), job)
+
+
+async def _move_all(context: Context, plan: MovePlan, job: Job) -> None:
+    for first in range(len(plan.moves)):
+        await Move(_steps(context), replace(plan, moves=plan.moves[first:]), job).run()
+    if node := context.services.cluster.nodes.get(plan.drains):
+        await _drain(context, node)
 
 
 def _requested_units(context: Context, request: MoveRequest, target: NodeRecord) -> list[Unit]:

@@ -26,6 +26,7 @@ from swarmlet.coordinator.store.work_commands import (
     KeepPastedFile,
     PlanAssignments,
     PushImage,
+    PutOperation,
     ReadSecrets,
     RemoveImage,
     RemoveSecret,
@@ -536,6 +537,7 @@ AnyCommand = (
     | RecordNotices
     | KeepPastedFile
     | AdoptApps
+    | PutOperation
 )
 
 #: Commands that are recorded even on a full disk, from the reserve (N9): refusals, states of nodes and their
@@ -568,6 +570,8 @@ def is_urgent(command: AnyCommand) -> bool:
     """Return whether a command is recorded on a full disk; the record that a backup needs is, too."""
     if isinstance(command, EnterReplica):
         return not command.workload_id and command.program.startswith(BACKUP)
+    if isinstance(command, PutOperation):  # its end releases an app
+        return not command.operation.plan
     if isinstance(command, Deploy):  # one that only stops an app
         return not any((command.submit, command.update, command.steer, command.adjust, command.aim))
     return isinstance(command, URGENT)

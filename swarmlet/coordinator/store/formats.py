@@ -103,6 +103,13 @@ ADDED: Final[Mapping[str, int]] = {
     "BackupPolicy.include": 23,
     "BackupPolicy.exclude": 23,
     "Kept.folder": 23,
+    "PutOperation": 23,
+    "Operation": 23,
+    "OperationKind=restore": 23,
+    "OperationKind=move": 23,
+    "OperationKind=remove": 23,
+    "Deploy.operation": 23,
+    "PlanAssignments.operation": 23,
     "Lent.common": 23,
 }
 

@@ -13,7 +13,7 @@ from itertools import islice
 from operator import attrgetter
 from typing import Any, Final
 
-from swarmlet.coordinator.store import apps, rows, time_limits
+from swarmlet.coordinator.store import apps, operations, rows, time_limits
 from swarmlet.coordinator.store.audit import AuditRecord, AuditVerdict, Head, unchanged, verify
 from swarmlet.coordinator.store.commands import RepeatCount
 from swarmlet.coordinator.store.compaction import unpacked
@@ -102,6 +102,7 @@ def snapshot(db: sqlite3.Connection) -> Snapshot:
         apps=apps.read_apps(db),
         instances=apps.read_instances(db),
         definitions=apps.read_definitions(db),
+        operations=operations.read_all(db),
     )
 
 

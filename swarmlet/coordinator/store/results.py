@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 
 import msgspec
 
+from swarmlet.coordinator.apps.operations import Operation
 from swarmlet.coordinator.apps.records import App, Definition, DefinitionKey, Instance
 from swarmlet.coordinator.store.audit import Head
 from swarmlet.coordinator.store.commands import AnyCommand, RepeatCount
@@ -109,6 +110,7 @@ class Snapshot(msgspec.Struct, frozen=True):
     apps: tuple[App, ...] = ()
     instances: tuple[Instance, ...] = ()
     definitions: tuple[Definition, ...] = ()
+    operations: tuple[Operation, ...] = ()
 
 
 class ChangedRecords(msgspec.Struct, frozen=True):

@@ -48,6 +48,7 @@ STATE_TABLES: Final = (
     "app_name",
     "instance",
     "definition",
+    "operation",
 )
 
 #: Selects the records of the audit log that people and robots have caused; an index has this very text.
@@ -513,6 +514,15 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
             spec TEXT NOT NULL,
             env BLOB,
             PRIMARY KEY (app_id, service, revision)
+        ) STRICT
+        """,
+        # Only an operation that has not ended has a plan.
+        """
+        CREATE TABLE operation (
+            operation_id TEXT PRIMARY KEY,
+            at_ms INTEGER NOT NULL,
+            record TEXT NOT NULL,
+            plan BLOB
         ) STRICT
         """,
     ),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.operations import Operation, Progress
 from swarmlet.coordinator.apps.records import Aim
 from swarmlet.coordinator.store.command import Command
 from swarmlet.model.pulls import Pulled
@@ -123,6 +124,13 @@ class Deploy(Command, frozen=True, kw_only=True, tag="deploy"):
     dropped: Dropped | msgspec.UnsetType = msgspec.UNSET
     source: AppSource | msgspec.UnsetType = msgspec.UNSET
     aim: Aim | msgspec.UnsetType = msgspec.UNSET
+    operation: Progress = msgspec.UNSET
+
+
+class PutOperation(Command, frozen=True, kw_only=True, tag="put-operation"):
+    """Store the commit, a step or the result of an operation."""
+
+    operation: Operation
 
 
 class AdoptApps(Command, frozen=True, kw_only=True, tag="adopt-apps"):
@@ -205,6 +213,7 @@ class PlanAssignments(Command, frozen=True, kw_only=True, tag="plan-assignments"
     lose: tuple[str, ...] = ()
     pending: dict[str, str] = msgspec.field(default_factory=dict)
     steer: tuple[Steer, ...] = ()
+    operation: Progress = msgspec.UNSET
 
 
 class EnterReplica(Command, frozen=True, kw_only=True, tag="enter-replica"):

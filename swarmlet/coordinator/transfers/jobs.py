@@ -1,28 +1,32 @@
-"""Runs backups, restores and moves beside the requests that ask for them, one at a time for each workload."""
+"""Runs backups, restores, moves and removals beside their requests, one at a time for each workload."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from typing import Final
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.operations import Operation
+from swarmlet.coordinator.store.commands import AnyCommand
+from swarmlet.coordinator.store.operations import MOST_ENDED
+from swarmlet.coordinator.store.work_commands import Deploy, PlanAssignments, PutOperation
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.backups import TransferView
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.warning_classes import WarningText
 
-#: Ended jobs that are remembered.
-_REMEMBERED: Final = 100
+#: Seconds for which a request to stop or remove an app waits for a job that cannot be cancelled.
+_FOLLOW_S: Final = 20.0
 
 logger = logging.getLogger(__name__)
 
 
 class Job:
-    """One backup, restore or move; ``workloads`` are the names of those whose volumes it copies."""
+    """One operation while it runs; ``workloads`` are the names of those whose volumes it works on."""
 
     def __init__(self, job_id: str, name: str, workloads: Iterable[str], *, can_cancel: bool) -> None:
         self.workloads = frozenset(workloads)
@@ -36,6 +40,15 @@ class Job:
         self.is_cancelled = False
         #: Whether it only waits for a node that is down. It then gives way to other jobs, such as a recovery.
         self.is_stalled: Callable[[], bool] = lambda: False
+        #: The ids of the workloads that it holds now, each with the reason; ``None`` outside of a hold.
+        self.holds: dict[str, str] | None = None
+        #: Its last stored record, once it has committed.
+        self.stored: Operation | None = None
+
+    @property
+    def is_holding(self) -> bool:
+        """Whether no request may change its workloads now."""
+        return self.holds is not None
 
     def report(self, stage: str) -> None:
         """Record what happens now."""
@@ -61,6 +74,24 @@ class Job:
         finally:
             self.view = replace(self.view, can_cancel=before)
 
+    @contextlib.contextmanager
+    def stalled(self, stage: str) -> Iterator[None]:
+        """Show during a block that the job waits for a node, and let users and other jobs cancel it."""
+        before = self.view
+        self.report(stage)
+        self.view, self.is_stalled = replace(self.view, can_cancel=True), lambda: True
+        try:
+            yield
+        finally:
+            self.view, self.is_stalled = before, lambda: False
+
+    def make_result(self, failure: SwarmletError | None) -> TransferView:
+        """Return the view of the job if it ends now."""
+        view = replace(self.view, ended=True, can_cancel=False, done=0, size=0)
+        return (
+            replace(view, stage=failure.what, code=failure.code, fields=failure.fields) if failure else view
+        )
+
     def warn(self, *warnings: WarningText) -> None:
         """Record what the user has to know of the result."""
         for warning in warnings:
@@ -69,10 +100,17 @@ class Job:
 
 
 class Jobs:
-    """The jobs of this coordinator. They end with it: each leaves all data usable at every step."""
+    """The jobs of this coordinator. Those that have not committed end with it, and have changed nothing.
 
-    def __init__(self, tasks: asyncio.TaskGroup) -> None:
-        self._tasks = tasks
+    Args:
+        tasks: The group that owns their tasks.
+        finish: Stores the result of a job, and releases what it holds.
+    """
+
+    def __init__(
+        self, tasks: asyncio.TaskGroup, finish: Callable[[Job, TransferView], Awaitable[None]]
+    ) -> None:
+        self._tasks, self._finish = tasks, finish
         self._jobs: dict[str, Job] = {}
         self._running: dict[str, asyncio.Task[None]] = {}
 
@@ -84,29 +122,76 @@ class Jobs:
         """Return the job that a request with this idempotency key has begun."""
         return self._jobs.get(_id_of(key))
 
-    def refuse_busy(self, workloads: Iterable[str]) -> None:
-        """Refuse to copy the volumes of workloads that a job copies now.
+    def add_stored(self, operation: Operation) -> Job:
+        """Add the job of a stored operation; one that has not ended waits for :meth:`launch`."""
+        view = operation.view
+        job = self._jobs[view.id] = Job(view.id, view.name, view.workloads, can_cancel=False)
+        job.view, job.holds, job.stored = view, operation.holds, operation
+        return job
+
+    def list_interrupted(self) -> list[tuple[Job, Operation]]:
+        """Return the jobs that an earlier leader has left unfinished, each with its record."""
+        idle = (job for key, job in self._jobs.items() if not job.view.ended and key not in self._running)
+        return [(job, job.stored) for job in idle if job.stored]
+
+    def list_stalled_holders(self) -> list[Job]:
+        """Return the jobs that hold an app while they wait for a node."""
+        return [job for job in self._jobs.values() if job.is_holding and job.is_stalled()]
+
+    def follow(self, command: AnyCommand, _result: object) -> None:
+        """Give a job the record that a command has stored for it."""
+        operation = isinstance(command, Deploy | PlanAssignments | PutOperation) and command.operation
+        if operation and (job := self._jobs.get(operation.view.id)):
+            job.stored = operation
+
+    def refuse_busy(self, workloads: Iterable[str], *, is_restore: bool = False) -> None:
+        """Refuse to work on the volumes of workloads that a job works on now.
+
+        Only a restore can take the place of a stalled job that has committed.
 
         Raises:
             SwarmletError: ``SWL-572``.
         """
-        for job in self._copying(frozenset(workloads)):
-            if not job.is_stalled():
-                raise error(Code.COPY_UNDER_WAY, detail=f"{job.view.name} is in progress: {job.view.stage}")
+        for job in self._list_working_on(frozenset(workloads)):
+            if not job.is_stalled() or (job.is_holding and not is_restore):
+                raise _describe_busy(job)
 
-    def _copying(self, names: frozenset[str]) -> list[Job]:
-        return [job for job in self._jobs.values() if not job.view.ended and job.workloads & names]
+    def refuse_held(self, workloads: Iterable[str], key: str) -> None:
+        """Refuse to change workloads while the job of a request with another idempotency key holds them."""
+        others = [job for job in self._jobs.values() if job.is_holding and job.view.id != _id_of(key)]
+        names = {*workloads} if others else ()
+        for job in (job for job in others if not job.workloads.isdisjoint(names)):
+            raise _describe_busy(job)
 
-    def _claim(self, names: frozenset[str]) -> None:
-        """Cancel the stalled jobs of some workloads, or raise as :meth:`refuse_busy`."""
-        self.refuse_busy(names)
-        for job in self._copying(names):
-            self.cancel(job.view.id)
+    def _list_working_on(self, names: Collection[str]) -> list[Job]:
+        return [job for job in self._jobs.values() if not (job.view.ended or job.workloads.isdisjoint(names))]
+
+    def _claim(self, names: frozenset[str], *, is_restore: bool = False) -> None:
+        """Cancel the stalled jobs of some workloads that hold nothing, or raise as :meth:`refuse_busy`."""
+        self.refuse_busy(names, is_restore=is_restore)
+        for job in self._list_working_on(names):
+            if not job.is_holding:
+                self.cancel(job.view.id)
+
+    async def make_way(self, names: Collection[str], *, cancels: bool = False) -> None:
+        """Cancel the stalled jobs that hold some workloads, and wait a while for others to release them.
+
+        With ``cancels`` that goes for all their jobs, and each one is cancelled if it can be.
+        """
+
+        def list_in_the_way() -> list[Job]:
+            return [job for job in self._list_working_on(names) if cancels or job.is_holding]
+
+        for job in list_in_the_way():
+            if job.view.can_cancel and (cancels or job.is_stalled()):
+                self.cancel(job.view.id)
+        if running := [task for job in list_in_the_way() if (task := self._running.get(job.view.id))]:
+            await asyncio.wait(running, timeout=_FOLLOW_S)
 
     def extend(self, job: Job, workloads: Iterable[str]) -> None:
-        """Let a job copy the volumes of further workloads, or raise as :meth:`refuse_busy`."""
+        """Let a restore work on the volumes of further workloads, or raise as :meth:`refuse_busy`."""
         names = frozenset(workloads) - job.workloads
-        self._claim(names)
+        self._claim(names, is_restore=True)
         job.workloads |= names
         job.view = replace(job.view, workloads=tuple(sorted(job.workloads)))
 
@@ -122,17 +207,27 @@ class Jobs:
         """Begin a job for the request with the idempotency key ``key``, or raise as :meth:`refuse_busy`."""
         job = Job(_id_of(key), name, workloads, can_cancel=can_cancel)
         self._claim(job.workloads)
-        for ended in [job_id for job_id, other in self._jobs.items() if other.view.ended][:-_REMEMBERED]:
+        for ended in [job_id for job_id, other in self._jobs.items() if other.view.ended][:-MOST_ENDED]:
             del self._jobs[ended]
         self._jobs[job.view.id] = job
-        task = self._running[job.view.id] = self._tasks.create_task(_run(job, work))
-        task.add_done_callback(lambda _: self._end(job))
+        self.launch(job, work)
         return job
+
+    def launch(self, job: Job, work: Callable[[Job], Awaitable[object]]) -> None:
+        """Run the work of a job, and record its result."""
+        task = self._running[job.view.id] = self._tasks.create_task(self._run(job, work))
+        task.add_done_callback(lambda _: self._end(job))
+
+    async def _run(self, job: Job, work: Callable[[Job], Awaitable[object]]) -> None:
+        result = job.make_result(await _catch_failure(job, work))
+        with job.past_cancelling():
+            await self._finish(job, result)
+        job.view = result
 
     def _end(self, job: Job) -> None:
         del self._running[job.view.id]
-        if job.is_cancelled and not job.view.ended:
-            _record_end(job, error(Code.TRANSFER_CANCELLED, name=job.view.name))
+        if job.is_cancelled and not job.view.ended:  # before its task began
+            job.view = job.make_result(error(Code.TRANSFER_CANCELLED, name=job.view.name))
 
     def cancel(self, job_id: str) -> Job:
         """Ask a job to end, unless it has.
@@ -157,28 +252,31 @@ class Jobs:
             await asyncio.wait([task])
 
     def stop(self) -> None:
-        """Cancel all jobs."""
-        for task in self._running.values():
+        """End all jobs without a result; the next leader goes on with those that have committed."""
+        for job_id, task in self._running.items():
+            self._jobs[job_id].is_cancelled = False
             task.cancel()
 
 
-async def _run(job: Job, work: Callable[[Job], Awaitable[object]]) -> None:
-    failure = None
+async def _catch_failure(job: Job, work: Callable[[Job], Awaitable[object]]) -> SwarmletError | None:
+    """Run the work of a job, and return why it has failed. Only the coordinator's end is raised."""
     try:
         await work(job)
+    except asyncio.CancelledError:
+        if not job.is_cancelled:
+            raise
+        return error(Code.TRANSFER_CANCELLED, name=job.view.name)
     except SwarmletError as refusal:
         logger.warning("%s failed: %s", job.view.name, refusal)
-        failure = refusal
+        return refusal
     except Exception as fault:
         logger.exception("%s failed", job.view.name)
-        failure = error(Code.INTERNAL, detail=f"{type(fault).__name__} in {job.view.name}")
-    _record_end(job, failure)
+        return error(Code.INTERNAL, detail=f"{type(fault).__name__} in {job.view.name}")
+    return None
 
 
-def _record_end(job: Job, failure: SwarmletError | None) -> None:
-    job.view = replace(job.view, ended=True, can_cancel=False, done=0, size=0)
-    if failure is not None:
-        job.view = replace(job.view, stage=failure.what, code=failure.code, fields=failure.fields)
+def _describe_busy(job: Job) -> SwarmletError:
+    return error(Code.COPY_UNDER_WAY, detail=f"{job.view.name} is in progress: {job.view.stage}")
 
 
 def _id_of(key: str) -> str:

@@ -2,16 +2,20 @@
 
 The content goes ahead while they run. They then stop, the rest follows, and one command makes the new node
 theirs. The earlier volumes are removed once they are well, on a node that still answers and has an exact
-copy. The way back takes what they wrote meanwhile.
+copy. The way back takes what they wrote meanwhile. A new leader goes on from that command.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Final
 
+import msgspec
+from msgspec.structs import replace
+
+from swarmlet.coordinator.apps.operations import OperationKind
 from swarmlet.coordinator.scheduling.updates.failures import MOST_RESTARTS
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_in_place, is_live
 from swarmlet.coordinator.transfers.application_lookup import volumes_on
@@ -48,16 +52,60 @@ _PLACE_S: Final = 30.0
 _WITH_ADVICE: Final = frozenset({Code.COPY_NOT_EXACT, Code.IMAGE_DIFFERS})
 
 
-class Move:
-    """One move of a unit."""
+class PlannedMove(msgspec.Struct, frozen=True):
+    """A ``Unit`` with ids in place of records, and the uid of the node that it goes to."""
 
-    def __init__(self, steps: Steps, unit: Unit, target: NodeRecord, job: Job) -> None:
-        self._steps = steps
-        self._cluster = steps.cluster
-        self._unit = unit
-        self._source = unit.source
-        self._target = target
-        self._job = job
+    name: str
+    replicas: tuple[Replica, ...]
+    resting: tuple[tuple[str, int], ...]
+    source: str
+    target: str
+
+    @classmethod
+    def of_unit(cls, unit: Unit, target: NodeRecord) -> PlannedMove:
+        """Return the move of a unit to a node."""
+        replicas = tuple((row.workload_id, number) for row, number in unit.members)
+        return cls(unit.name, replicas, unit.resting, unit.source.node_uid, target.node_uid)
+
+
+class MovePlan(msgspec.Struct, frozen=True):
+    """The moves of one request that are left; the first one is under way.
+
+    Attributes:
+        actor: The sender.
+        moves: The moves.
+        drains: The uid of the node that is drained after them, if one is.
+        epochs: Those of the replicas that were well before the first move, and have to be well after it.
+        trouble: Why the first move is being taken back, if it is.
+    """
+
+    actor: str
+    moves: tuple[PlannedMove, ...]
+    drains: str = ""
+    epochs: tuple[tuple[Replica, int], ...] = ()
+    trouble: str = ""
+
+
+class Move:
+    """The first move of a plan."""
+
+    def __init__(self, steps: Steps, plan: MovePlan, job: Job) -> None:
+        """Look up the records of the move.
+
+        Raises:
+            SwarmletError: ``SWL-576``: its workloads or one of its nodes are gone.
+        """
+        self._steps, self._plan, self._job = steps, plan, job
+        cluster, move = steps.cluster, plan.moves[0]
+        members = tuple((row, n) for key, n in move.replicas if (row := cluster.workloads.get(key)))
+        if not (members and cluster.nodes.keys() >= {move.source, move.target}):
+            raise error(Code.TRANSFER_FAILED, detail=f"{move.name} was changed during the move")
+        self._cluster, self._source, self._target = (
+            cluster,
+            cluster.nodes[move.source],
+            cluster.nodes[move.target],
+        )
+        self._unit = unit = Unit(move.name, members, self._source, move.resting)
         # The same replicas have the same transfer, so that a later move goes on with an interrupted one.
         self._transfer = "move-" + sha256_hex(repr(unit.replicas).encode())[:16]
 
@@ -67,18 +115,38 @@ class Move:
         Raises:
             SwarmletError: ``SWL-578``, which says where the replicas and their data are.
         """
-        name, source, target = self._unit.name, self._source, self._target
+        source, target = self._source, self._target
         try:
             await self._send_ahead()
-            well = [record for record in self._steps.records(self._unit.replicas) if self._is_well(record)]
+            well = (
+                one for one in self._steps.records(self._unit.replicas) if is_live(one) and self._is_well(one)
+            )
+            epochs = tuple(((one.workload_id, one.replica), one.epoch) for one in well)
+            self._plan = replace(self._plan, epochs=epochs)
             await self._exchange(source, target)
         except SwarmletError as failure:
             refusal = self._failed(failure.what, f"it stays on {source.name}, with its data")
             if failure.code in _WITH_ADVICE:
                 refusal.fields["instead"] = failure.next
             raise refusal from failure
+        await self._judge()
+
+    async def resume(self) -> None:
+        """Go on after the commit, under another leader; raise as :meth:`run`."""
+        source, target = self._source, self._target
+        is_back, uids = bool(self._plan.trouble), (source.node_uid, target.node_uid)
+        await self._steps.until(lambda: all(map(self._cluster.has_said_hello, uids)), _STOPPED_S)
+        if self._job.is_holding:
+            left, reached = (target, source) if is_back else (source, target)
+            async with self._holding(reached):
+                await self._settle(left, reached)
+        await (self._end_way_back() if is_back else self._judge())
+
+    async def _judge(self) -> None:
+        """Delete the earlier volumes once the replicas are well on the target, or else move them back."""
+        name, source, target = self._unit.name, self._source, self._target
         self._job.report(f"{name} is starting on {target.name}")
-        reason = await self._why_unwell(well)
+        reason = await self._why_unwell(dict(self._plan.epochs))
         if not reason:
             await self._remove_volumes(source)
             self._job.report(f"{name} runs on {target.name}, with its data")
@@ -87,15 +155,23 @@ class Move:
             raise self._failed(reason, self._while_silent())
         try:
             self._job.report(f"{name} is moving back to {source.name}: {reason}")
+            self._plan = replace(self._plan, trouble=reason)
             await self._exchange(target, source)
         except SwarmletError as failure:
             state = f"it stays on {target.name} and cannot move back ({failure.what})"
             raise self._failed(
                 reason, f"{state}; {source.name} still has the data from before the move"
             ) from failure
-        await self._remove_volumes(target)
-        raise self._failed(
-            reason, f"it moved back to {source.name}, with all the data that it wrote in the meantime"
+        await self._end_way_back()
+
+    async def _end_way_back(self) -> None:
+        await self._remove_volumes(self._target)
+        state = f"it moved back to {self._source.name}, with all the data that it wrote in the meantime"
+        raise self._failed(self._plan.trouble, state)
+
+    def _holding(self, target: NodeRecord) -> contextlib.AbstractAsyncContextManager[None]:
+        return self._steps.holding(
+            self._job, self._unit.replicas, f"its data is being moved to {target.name}"
         )
 
     def _volumes_on(self, node: NodeRecord) -> list[Kept]:
@@ -145,7 +221,7 @@ class Move:
         """Stop the replicas, copy their volumes, and let them begin on ``target``."""
         steps, unit = self._steps, self._unit
         is_back = target is self._source
-        async with steps.holding(unit.replicas, f"its data is being moved to {target.name}"):
+        async with self._holding(target):
             if not is_back:
                 self._job.report(f"{unit.name} has stopped; copying the data that changed meanwhile")
             await steps.send_to(dict.fromkeys(self._followers(), source.node_uid))
@@ -162,16 +238,23 @@ class Move:
                 if not is_back:
                     await self._remove_volumes(target)
                 raise
-            await steps.send_to(dict.fromkeys(self._followers(), target.node_uid))
-            together = next((row for row, _ in unit.members if row.spec.together), None)
-            if together and (instance := self._cluster.apps.instances.get(together.instance)):
-                await steps.run_jobs(instance, find_reruns_of_move(self._cluster, instance), is_restore=False)
-            oldest = min(self._volumes_on(source), key=lambda one: one.backed_up_ms, default=Kept("", 0, ""))
-            mark = MarkTarget(
-                unit.owners, oldest.backed_up_ms, steps.clock.wall_ms(), oldest.verified or None
-            )
-            with contextlib.suppress(SwarmletError):  # until now the copy counted as one that nobody needs
-                await steps.change_volumes(target.node_uid, mark)
+            commit = steps.make_commit(self._job, OperationKind.MOVE, self._plan.actor, self._plan)
+            await steps.send_to(dict.fromkeys(self._followers(), target.node_uid), commit)
+            await self._settle(source, target)
+
+    async def _settle(self, source: NodeRecord, target: NodeRecord) -> None:
+        """Make the new copy count, and release the replicas with the jobs that they need on their node."""
+        steps, unit = self._steps, self._unit
+        oldest = min(self._volumes_on(source), key=lambda one: one.backed_up_ms, default=Kept("", 0, ""))
+        mark = MarkTarget(unit.owners, oldest.backed_up_ms, steps.clock.wall_ms(), oldest.verified or None)
+        with contextlib.suppress(SwarmletError):  # until now the copy counted as one that nobody needs
+            await steps.change_volumes(target.node_uid, mark)
+        together = next((row for row, _ in unit.members if row.spec.together), None)
+        if together and (instance := self._cluster.apps.instances.get(together.instance)):
+            reruns = find_reruns_of_move(self._cluster, instance)
+            await steps.run_jobs(self._job, instance, reruns, is_restore=False)
+        else:
+            await steps.put(steps.make_release(self._job))
 
     def _followers(self) -> list[Replica]:
         """Return the replicas that have volumes, or begin again; an ended task does neither."""
@@ -191,9 +274,8 @@ class Move:
         is_done = record.state is AssignmentState.SUCCEEDED and ends_by_itself(spec)
         return is_done or is_in_place(record, spec, self._cluster.nodes.get(record.node_uid))
 
-    async def _why_unwell(self, before: Sequence[AssignmentRecord]) -> str:
+    async def _why_unwell(self, epochs: Mapping[Replica, int]) -> str:
         """Return why replicas that were well do not get well on the target; empty once they have been."""
-        epochs = {(record.workload_id, record.replica): record.epoch for record in before if is_live(record)}
         policies = [row.spec.update for row, _ in self._unit.members]
         steady_s = max(policy.healthy_for_s for policy in policies)
         deadline_s = max(policy.deadline_s for policy in policies)

@@ -9,11 +9,13 @@ from __future__ import annotations
 
 import asyncio
 import shutil
+from collections.abc import Iterable
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from swarmlet.clock import spoken
+from swarmlet.coordinator.apps.operations import Operation
 from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.transfers.application_lookup import (
@@ -101,7 +103,8 @@ class Transfers:
         self.steps = steps
         #: The directory for a backup that passes through the coordinator.
         self.scratch = scratch
-        self.jobs = Jobs(tasks)
+        self.jobs = Jobs(tasks, steps.finish)
+        steps.state_writer.on_changed(self.jobs.follow)
         #: The backup that a browser has uploaded, once one has.
         self.upload: BackupUpload | None = None
         #: The last backup of the cluster for the off-site copies, if it has failed.
@@ -115,6 +118,12 @@ class Transfers:
         #: The services of each application whose backup waits until they run, and those that it leaves out.
         self._awaited: dict[str, list[str]] = {}
         self._left_out: dict[str, list[str]] = {}
+
+    def load(self, operations: Iterable[Operation]) -> None:
+        """Take the stored operations, and hold what they hold before the scheduler's first plan."""
+        for operation in operations:
+            job = self.jobs.add_stored(operation)
+            self.steps.cluster.holds.update(job.holds or {})
 
     async def run(self) -> None:
         """Look at the schedules until cancelled, which ends all jobs too."""
@@ -235,4 +244,11 @@ class Transfers:
         notes += filter(None, [self.failed_cluster_backup])
         # A note on the folder replaces that of the failure which it causes.
         notes += filter(None, (schedule_note(self.steps.cluster, *item) for item in self._policies.items()))
-        return tuple({note.key: note._replace(kind=ProblemKind.BACKUP_MISSED) for note in notes}.values())
+        missed = {note.key: note._replace(kind=ProblemKind.BACKUP_MISSED) for note in notes}
+        return (*missed.values(), *map(_describe_stalled, self.jobs.list_stalled_holders()))
+
+
+def _describe_stalled(job: Job) -> Note:
+    """Return the note on an operation that holds an app while it waits for a node."""
+    why, _, way_out = job.view.stage.partition("; ")
+    return Note(f"operation:{job.view.id}", f"{job.view.name} cannot finish", why, way_out)

@@ -5,17 +5,21 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping
+from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final, TypeVar, cast
 
 import msgspec
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.clock import Clock
+from swarmlet.coordinator.apps.operations import Operation, OperationKind, Progress
 from swarmlet.coordinator.apps.records import Instance
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.nodes.volume_records import volumes_command
+from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.old_copies import without_late_uses
 from swarmlet.coordinator.state.outdated_agents import why_outdated
@@ -23,9 +27,10 @@ from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.sqlite import Store
-from swarmlet.coordinator.store.work_commands import PlanAssignments, Steer
+from swarmlet.coordinator.store.work_commands import PlanAssignments, PutOperation, Steer
 from swarmlet.coordinator.transfers import node_copy
 from swarmlet.coordinator.transfers.job_reruns import Reruns, make_command
+from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.node_stream import read_answer
@@ -34,12 +39,15 @@ from swarmlet.link.stream_targets import (
     Installed,
     InstallTarget,
     MarkTarget,
+    Owner,
     ProgressTarget,
     ReceiveTarget,
 )
-from swarmlet.model.membership import ONLINE
+from swarmlet.model.backups import TransferView
+from swarmlet.model.membership import ONLINE, PAST, NodeState
 from swarmlet.model.records import AssignmentRecord
 from swarmlet.model.rollout import Moved
+from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import longest_stop_s
 
 #: Seconds between two looks at the cluster.
@@ -50,6 +58,8 @@ _STOP_S: Final = 60.0
 _PLAN_S: Final = 5.0
 #: Seconds between two questions of how far a copy is.
 _PROGRESS_S: Final = 1.0
+#: Seconds between two tries of what an operation cannot do without.
+_RETRY_S: Final = 0.5
 
 #: A replica: the id of its workload, and its number.
 Replica = tuple[str, int]
@@ -67,6 +77,10 @@ class Steps:
     content: Content
     clock: Clock
     wake: Callable[[], None]
+
+    @property
+    def _keys(self) -> DataKeys:
+        return cast("DataKeys", self.cluster.keys)  # only the state of a test may have none
 
     def opener(self, node_uid: str, target: AnyTarget) -> Open:
         """Return a function that opens a target on a node."""
@@ -96,13 +110,17 @@ class Steps:
         """Let a node change its volumes, and record those that it has then: its own report comes later."""
         answer = await self.ask(node_uid, target, Installed)
         owners = target.owners if isinstance(target, InstallTarget | MarkTarget) else ()
+        await self.record_volumes(node_uid, answer.items, owners)
+        return answer
+
+    async def record_volumes(self, node_uid: str, reported: Iterable[Kept], changed: Iterable[Owner]) -> None:
+        """Record the volumes of a node on which the coordinator has just ``changed`` those of some owners."""
         items = without_late_uses(
-            self.cluster, node_uid, answer.items, {(one.workload, one.replica) for one in owners}
+            self.cluster, node_uid, reported, {(one.workload, one.replica) for one in changed}
         )
         await self.state_writer.apply(
             volumes_command(self.cluster.nodes[node_uid], items, self.clock.wall_ms())
         )
-        return answer
 
     @contextlib.asynccontextmanager
     async def watching(
@@ -122,49 +140,118 @@ class Steps:
         finally:
             task.cancel()
 
-    @contextlib.asynccontextmanager
-    async def holding(self, replicas: Collection[Replica], reason: str) -> AsyncIterator[None]:
-        """Stop replicas, and place nothing of their workloads during a block.
+    # ---- holds, and the record of an operation
 
-        No hold is stored: if this coordinator ends, the next one starts the replicas where their data is.
+    @contextlib.asynccontextmanager
+    async def holding(self, job: Job, replicas: Collection[Replica], reason: str) -> AsyncIterator[None]:
+        """Stop replicas, and let nothing start or change their workloads during a block.
+
+        The hold outlasts this coordinator if the block commits. Its last command then has to store
+        :meth:`make_release`.
 
         Raises:
             SwarmletError: ``SWL-576``: a replica does not end, or its node could not start it again.
         """
-        for record in filter(is_live, self.records(replicas)):
+        for record in filter(is_live, () if job.is_holding else self.records(replicas)):
             if outdated := why_outdated(self.cluster, self.cluster.nodes[record.node_uid]):
                 raise error(Code.TRANSFER_FAILED, detail=outdated)
         ids = {workload_id for workload_id, _ in replicas}
         try:
-            self._hold(dict.fromkeys(ids, reason))
-            await self._stop(replicas)
+            self.hold(job, ids, reason)
+            await self.stop(replicas)
             yield
-        finally:
-            self._hold(dict.fromkeys(ids, ""))
+        except SwarmletError as failure:
+            await self.finish(job, job.make_result(failure))  # a job may go on with another app
+            raise
+        self._release(job)
         # Until the scheduler has run, the workloads seem to lack room, and clients do not wait for those.
         rows = self.cluster.workloads
         await self.until(
             lambda: all(rows[one].pending_reason != reason for one in ids if one in rows), _PLAN_S
         )
 
-    def _hold(self, reasons: Mapping[str, str]) -> None:
-        for workload_id, reason in reasons.items():
-            if reason:
-                self.cluster.holds[workload_id] = reason
-            else:
-                self.cluster.holds.pop(workload_id, None)
-        self.cluster.mark_dirty(reasons.keys() & self.cluster.workloads.keys())
-        self.wake()
+    def hold(self, job: Job, workload_ids: Iterable[str], reason: str) -> None:
+        """Let nothing start or change some workloads, at the longest until a job ends."""
+        job.holds = dict.fromkeys(workload_ids, reason)
+        self.cluster.holds.update(job.holds)
+        self._replan(job.holds.keys())
 
-    async def _stop(self, replicas: Collection[Replica]) -> None:
+    def _release(self, job: Job) -> None:
+        held, job.holds = job.holds or {}, None
+        for workload_id in held:
+            self.cluster.holds.pop(workload_id, None)
+        self._replan(held.keys())
+
+    def _replan(self, workload_ids: AbstractSet[str]) -> None:
+        if workload_ids:
+            self.cluster.mark_dirty(workload_ids & self.cluster.workloads.keys())
+            self.wake()
+
+    def make_commit(self, job: Job, kind: OperationKind, actor: str, plan: msgspec.Struct) -> Progress:
+        """Return the record with which a job commits; there is none while a coordinator may be of 0.4.0."""
+        if not self.cluster.keeps_apps:
+            return UNSET
+        sealed = self._keys.seal(msgspec.msgpack.encode(plan), "operation", job.view.id)
+        return Operation(kind, actor, holds=job.holds, plan=sealed).with_view(
+            replace(job.view, can_cancel=False)
+        )
+
+    @staticmethod
+    def make_release(job: Job) -> Progress:
+        """Return the record of a job whose change is complete."""
+        return job.stored.release(replace(job.view, can_cancel=False)) if job.stored else UNSET
+
+    def read_plan(self, stored: Operation, kind: type[_Answer]) -> _Answer:
+        """Return the plan of a stored operation."""
+        plan = self._keys.unseal(stored.plan, "operation", stored.view.id)
+        return msgspec.msgpack.decode(plan, type=kind)
+
+    async def put(self, operation: Progress) -> None:
+        """Store the record of an operation by itself."""
+        if operation:
+            await self.state_writer.apply(
+                PutOperation(at_ms=self.clock.wall_ms(), actor=ACTOR, operation=operation)
+            )
+
+    async def finish(self, job: Job, result: TransferView) -> None:
+        """Store the result of a job that has committed, and only then release what it holds."""
+        while job.stored and job.stored.view != result:
+            try:
+                await self.put(job.stored.release(result))
+            except SwarmletError:  # the next leader would go on with it, after the app has run again
+                await asyncio.sleep(_RETRY_S)
+            else:
+                break
+        self._release(job)
+
+    async def wait_for_node(self, job: Job, node_uid: str, way_out: str) -> None:
+        """Return when a node that did not answer is ready, or is no member any more."""
+
+        def is_away() -> bool:
+            node = self.cluster.nodes.get(node_uid)
+            is_back = node and node.state is NodeState.READY and self.cluster.has_said_hello(node_uid)
+            return bool(node and node.state not in PAST and not is_back)
+
+        with job.stalled(f"waiting for {self.cluster.called(node_uid)}, which does not respond; {way_out}"):
+            await asyncio.sleep(_RETRY_S)
+            while is_away():  # noqa: ASYNC110 - a hello is no command of the store
+                await asyncio.sleep(_RETRY_S)
+
+    async def stop(self, replicas: Collection[Replica]) -> None:
+        """Return when some held replicas have ended, except on nodes that are away.
+
+        Raises:
+            SwarmletError: ``SWL-576``: one does not end.
+        """
+
         def live() -> list[AssignmentRecord]:
             return [record for record in self.records(replicas) if is_live(record)]
 
         if not live():
             return
         grace_s = longest_stop_s(self.cluster.version(record.workload_id).spec for record in live())
-        stop = tuple(record.assignment_id for record in live())
-        await self.state_writer.apply(PlanAssignments(at_ms=self.clock.wall_ms(), actor=ACTOR, stop=stop))
+        if stop := tuple(record.assignment_id for record in live() if not record.stop):
+            await self.state_writer.apply(PlanAssignments(at_ms=self.clock.wall_ms(), actor=ACTOR, stop=stop))
 
         def reachable() -> list[AssignmentRecord]:
             return [record for record in live() if self.cluster.nodes[record.node_uid].state in ONLINE]
@@ -189,7 +276,7 @@ class Steps:
             await asyncio.sleep(_LOOK_S)
         return True
 
-    async def send_to(self, nodes: Mapping[Replica, str]) -> None:
+    async def send_to(self, nodes: Mapping[Replica, str], operation: Progress = UNSET) -> None:
         """Record, in one step, on which node each of some held replicas begins next.
 
         Raises:
@@ -211,12 +298,16 @@ class Steps:
             )
             steers.append(Steer(workload_id, row.version, rollout))
         await self.state_writer.apply(
-            PlanAssignments(at_ms=self.clock.wall_ms(), actor=ACTOR, steer=tuple(steers))
+            PlanAssignments(at_ms=self.clock.wall_ms(), actor=ACTOR, steer=tuple(steers), operation=operation)
         )
 
-    async def run_jobs(self, instance: Instance, reruns: Reruns, *, is_restore: bool) -> tuple[str, ...]:
-        """Start the jobs that a move or a restore needs; return the ids of their new workloads."""
+    async def run_jobs(
+        self, job: Job, instance: Instance, reruns: Reruns, *, is_restore: bool
+    ) -> tuple[str, ...]:
+        """Complete a move or a restore with the jobs that it needs; return the ids of their new workloads."""
         command = make_command(self.cluster, instance, reruns, self.clock.wall_ms(), is_restore=is_restore)
         if command.submit or command.aim:
-            await self.state_writer.apply(command)
+            await self.state_writer.apply(replace(command, operation=self.make_release(job)))
+        else:
+            await self.put(self.make_release(job))
         return tuple(one.workload_id for one in command.submit)

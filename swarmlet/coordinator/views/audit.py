@@ -16,6 +16,7 @@ _SUBJECTS = ("name", "app", "node_uid", "jti", "workload_id")
 _LEFT_OUT = frozenset({
     "c", "at_ms", "actor", "key", "intent", "chain", "profile", "claims", "root", "intermediate", "token_key",
     "token_kid", "csr_key", "env", "spec", "value", "certificate", "digest", "releases", "symptoms",
+    "operation",
 })  # fmt: skip
 _LONGEST = 400
 

@@ -11,6 +11,7 @@ from functools import partial
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.events import Carried
@@ -81,6 +82,8 @@ class Transfers:
         #: The bytes so far and of all, for each receiver and each check that is under way.
         self._progress: dict[str, tuple[int, int]] = {}
         self._ahead = AheadByName()
+        #: The last restore with each name.
+        self._restores: dict[str, tuple[InstallTarget, asyncio.Future[Installed]]] = {}
         self._tidying: asyncio.Future[None] | None = None
 
     async def tidy(self) -> None:
@@ -147,7 +150,7 @@ class Transfers:
                 }
                 return await self._installer.copy_into(folders)
             case InstallTarget():
-                return await self._install(target)
+                return await self._install_once(target)
         await self._mark(target)
         return NodeVolumes(self._volumes.kept())
 
@@ -254,6 +257,16 @@ class Transfers:
                 _one_end(partial(self._receive, name, path), Channel(receiving)),
                 return_exceptions=True,
             )
+
+    async def _install_once(self, target: InstallTarget) -> Installed:
+        """Install a restore even if its coordinator goes away, and give the next one the same answer."""
+        if not target.used_ms:
+            return await self._install(target)
+        last, task = self._restores.get(target.name, (None, None))
+        if task is None or last != target or (task.done() and (task.cancelled() or task.exception())):
+            task = asyncio.ensure_future(self._install(target))
+            self._restores[target.name] = target, task
+        return replace(await asyncio.shield(task), items=self._volumes.kept())
 
     async def _install(self, target: InstallTarget) -> Installed:
         path = await self._staging_path(target.name)

@@ -34,14 +34,11 @@ class Promise(enum.Enum):
 
 
 class BrokenPromiseError(AssertionError):
-    """``operations`` are those since the cluster was last calm."""
+    """The cluster differs from the model."""
 
-    def __init__(self, promise: Promise, operations: Iterable[str], detail: str) -> None:
+    def __init__(self, promise: Promise, detail: str) -> None:
         super().__init__(f"{promise.name}: {detail}")
-        self.promise, self.operations = promise, tuple(operations)
-
-
-IsKnown = Callable[[BrokenPromiseError], bool]
+        self.promise = promise
 
 
 class Mishap(NamedTuple):
@@ -82,25 +79,22 @@ class Backup(NamedTuple):
 
 
 class Life:
-    """The app, the user's file and backups, and the operations. ``mishap`` strikes the next of them.
+    """The app, the user's file and backups, and the operations. ``mishap`` strikes the next of them."""
 
-    It goes on after a refusal or a wrong job that ``is_known``, because the model still holds then.
-    """
-
-    def __init__(self, is_known: IsKnown) -> None:
+    def __init__(self) -> None:
         self.world: World
-        self._is_known = is_known
         self.file: dict[str, Part] = dict(FIRST_FILE)
         self.states = [App()]
         self.backups: list[Backup] = []
         self.in_folder: Backup | None = None
         self.strangers: list[str] = []
         self.mishap: Mishap | None = None
+        self.last_code: int | None = None
         self._numbers = itertools.count(1)
         self._pending: list[Operation] = []
         self._programs: list[Program] = []
         self._wrong_jobs: list[str] = []
-        self._story: list[str] = []
+        self.story: list[str] = []
 
     def is_surely(self, holds: Callable[[App], object]) -> bool:
         return all(map(holds, self.states))
@@ -129,12 +123,12 @@ class Life:
     def rename(self, name: str, new_name: str) -> None:
         self.file[new_name] = self.file.pop(name)._replace(port=0)
 
-    def _write_file(self, file: File) -> None:
+    def write_file(self, file: File) -> None:
         services = {name: _describe(name, part, waits="migrate" in file) for name, part in file.items()}
         volumes = {part.volume: {} for part in file.values() if part.volume}
         text = json.dumps({"name": "shop", "services": services, "volumes": volumes})
         (self.world.folder / "compose.yaml").write_text(text)
-        self._story.append(f"# {' '.join(f'{name}={tuple(part)}' for name, part in file.items())}")
+        self.story.append(f"# {' '.join(f'{name}={tuple(part)}' for name, part in file.items())}")
 
     # ---- operations
 
@@ -164,7 +158,7 @@ class Life:
         self._deploy("bad deploy", file, ("--prune",) * prune, whole)
 
     def _deploy(self, name: str, file: File, options: tuple[str, ...], whole) -> None:
-        self._write_file(file)
+        self.write_file(file)
         self._forget_distant_volumes(file)
         words, succeeds = ("deploy", "--no-adopt", *options), name == "deploy"
         self._perform(Operation(name, words, whole, _list_images(file), may_migrate=True, succeeds=succeeds))
@@ -253,15 +247,15 @@ class Life:
     @contextlib.contextmanager
     def _without_node(self) -> Iterator[str]:
         node, self.mishap = self.world.nodes[self.find_node()], None
-        self._story.append(f"# {node.name} loses power")
+        self.story.append(f"# {node.name} loses power")
         self.world.wait_for(node.cut_power())
         self.world.sleep(120)
         yield node.name
-        self._story.append(f"# {node.name} returns")
+        self.story.append(f"# {node.name} returns")
         self.world.wait_for(self.world.switch_on(node))
 
     def let_days_pass(self) -> None:
-        self._story.append("# eight days pass")
+        self.story.append("# eight days pass")
         self._pending.append(Operation("days", ()))
         self.world.clock.now += 8 * 86_400
         self.check()
@@ -284,16 +278,14 @@ class Life:
         """Run an operation, check what follows unless the next one overlaps it, and return its exit code."""
         mishap, self.mishap = self.mishap, None
         is_undisturbed = self.is_calm and mishap is None
-        name = f"interrupted {operation.name}" if mishap else operation.name
-        self._pending.append(operation._replace(name=name))
-        code = self._run(operation.words, mishap)
+        self._pending.append(operation)
+        code = self.last_code = self._run(operation.words, mishap)
         is_overlapped = mishap is not None and mishap.kind == "overlap"
         if not is_overlapped:
             self._wait_until_calm()
         whole = [after for app in self.states for after in operation.whole(app)]
         if is_undisturbed and operation.succeeds not in {None, code == 0}:
-            self._raise_unless_known(Promise.RESULT, f"it exited with {code}")
-            is_undisturbed = False
+            raise self._break(Promise.RESULT, f"{operation.name} exited with {code}")
         is_whole = is_undisturbed or (code == 0 and len(self._pending) == 1)
         self.states = _drop_repeats(whole if is_whole else [*whole, *self.states])
         if not is_overlapped:
@@ -309,7 +301,7 @@ class Life:
         result = world.finish(command)
         world.commands_left = None
         said = "".join(f"\n    {line}" for line in "".join(command.output).splitlines()[-6:])
-        self._story.append(
+        self.story.append(
             f"$ stratoswarm {' '.join(words)}  -> {result and result.code} {mishap or ''}{said}"
         )
         if result is None:
@@ -365,8 +357,8 @@ class Life:
             self._keep_states(
                 Promise.DATA, has_data, lambda app: has_data if app.current else any(app.data.values())
             )
-        while self._wrong_jobs:
-            self._raise_unless_known(Promise.JOBS, self._wrong_jobs.pop(0))
+        if self._wrong_jobs:
+            raise self._break(Promise.JOBS, self._wrong_jobs[0])
         self._compare_settings(running)
         self._pending.clear()
         for program, volume in ((one, volume) for one in running for volume in one.folders):
@@ -389,19 +381,14 @@ class Life:
             raise self._break(promise, f"found {seen}, and expected {expected}")
         self.states = agreeing
 
-    def _raise_unless_known(self, promise: Promise, detail: str) -> None:
-        if not self._is_known(broken := self._break(promise, detail)):
-            raise broken
-
     def _break(self, promise: Promise, detail: str) -> BrokenPromiseError:
-        names = (operation.name for operation in self._pending)
-        return BrokenPromiseError(promise, names, "\n".join((detail, *self._story)))
+        return BrokenPromiseError(promise, "\n".join((detail, *self.story)))
 
 
 @contextlib.contextmanager
-def begin_life(is_known: IsKnown = lambda _broken: False) -> Iterator[Life]:
+def begin_life() -> Iterator[Life]:
     """Yield the life of an app that is not deployed yet."""
-    life = Life(is_known)
+    life = Life()
     with open_world(life.on_program) as life.world:
         yield life
 

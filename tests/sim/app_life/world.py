@@ -29,7 +29,7 @@ from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.names import is_over, is_replaced
 from swarmlet.coordinator.state.rendering import find_definition, render
 from swarmlet.coordinator.store import queries
-from swarmlet.coordinator.store.commands import AdmitNode
+from swarmlet.coordinator.store.commands import AdmitNode, AnyCommand
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.coordinator.wiring import CoordinatorConfig, Wiring
 from swarmlet.workloads import reconciler
@@ -77,6 +77,8 @@ class World:
         #: How many more commands the store takes before its coordinator dies; ``None`` for all.
         self.commands_left: int | None = None
         self.leader_away_s = 3
+        #: How often a coordinator was killed.
+        self.deaths = 0
 
     def wait_for(self, work: Coroutine | asyncio.Future) -> Any:
         return self.loop.run_until_complete(work)
@@ -97,6 +99,9 @@ class World:
 
     def read_store(self) -> Snapshot:
         return self.wait_for(self._wiring.store.read(queries.snapshot))
+
+    def apply(self, command: AnyCommand) -> None:
+        self.wait_for(self._wiring.state_writer.apply(command))
 
     def compare_records(self) -> str:
         """Return how the records in memory differ from the stored ones, or from the workloads."""
@@ -225,6 +230,7 @@ class World:
 
         self._line = None
         if self._wiring is not None and not self._serving.done():
+            self.deaths += 1
             self._wiring.link.cut()
             self._wiring.state_writer.apply = refuse
             self._serving.cancel()

@@ -128,6 +128,7 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
     },
     backups.RestoreOptions: {"to": Class.NODE, "only": Class.BACKUP, "name": Class.APPLICATION},
     backups.RecoverRequest: {"to": Class.NODE, "apps": Class.APPLICATION, "folder": Class.BACKUP},
+    backups.ConfirmedRecovery: {"app": Class.APPLICATION, "to": Class.NODE, "backup": Class.BACKUP},
     offsite.OffsiteRequest: {
         "folder": Class.BACKUP,
         "also": Class.FOLDER,

@@ -13,14 +13,14 @@ from typing import Any, Final, cast
 from msgspec.structs import replace as changed
 
 from swarmlet.coordinator.control.access.roles import Access
-from swarmlet.coordinator.control.context import Context, Services, no_notes
+from swarmlet.coordinator.control.context import Context, Services, Writer, no_notes
+from swarmlet.coordinator.control.operations import LockCheckingWriter
 from swarmlet.coordinator.feasibility.user_scopes import has_workload, restrict_workload
 from swarmlet.coordinator.host.own_address import KnownAddress
 from swarmlet.coordinator.mesh.hub import Hub
 from swarmlet.coordinator.scheduling.explanations import SectionPlanning
 from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.scoped_state import Section
-from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store import backup_records, pasted_files, queries, version_history
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
@@ -57,12 +57,14 @@ class Sections:
         """Return the context for a sender: that of the sender's section, or of the whole cluster."""
         whole, scope = self.whole, access.scope
         if not scope:
-            return Context(whole, access, whole.store, whole.state_writer, key)
+            return Context(
+                whole, access, whole.store, LockCheckingWriter(whole.state_writer, whole, key), key
+            )
         if scope not in self._sections:
             section = Section(whole.cluster, scope)
             self._sections[scope] = section, _services(whole, section, scope)
         section, services = self._sections[scope]
-        writer = _Guarded(whole.state_writer, section, scope)
+        writer = _Guarded(LockCheckingWriter(whole.state_writer, whole, key), section, scope)
         return Context(services, access, _EmptyStore(whole.store, section), writer, key)
 
     def _follow(self, _command: AnyCommand, result: Result) -> None:
@@ -108,8 +110,8 @@ def _services(whole: Services, section: Section, scope: str) -> Services:
 class _Guarded:
     """Accepts only commands that change workloads of a section."""
 
-    def __init__(self, state_writer: StateWriter, section: Section, scope: str) -> None:
-        self._state_writer = state_writer
+    def __init__(self, writer: Writer, section: Section, scope: str) -> None:
+        self._writer = writer
         self._section = section
         self._scope = scope
 
@@ -123,7 +125,7 @@ class _Guarded:
         is_inside = all(name in self._section.workloads for name in ids)
         if not is_inside or not all(has_workload(self._scope, spec) for spec in specs):
             raise error(Code.OUTSIDE_THE_SCOPE, user=command.actor.partition(":")[2], scope=self._scope)
-        return await self._state_writer.apply(command)
+        return await self._writer.apply(command)
 
 
 def _changed_workloads(command: AnyCommand, section: Section) -> tuple[list[str], list[WorkloadSpec]]:

@@ -89,8 +89,8 @@ def _list_starting(
 
 async def stop(context: Context, name: str) -> DeploymentView:
     """Stop all workloads of an application that have not ended, in one step. It can be started again."""
-    cluster = context.services.cluster
-    rows = _workloads(context, name, "stop --app")
+    await _make_way(context, _workloads(context, name, "stop --app"))
+    cluster, rows = context.services.cluster, _workloads(context, name, "stop --app")
     running = [row for row in rows if not is_over(cluster, row)]
     refuse_offsite(context.access, (row.spec for row in running))
     refuse_dashboard_proxy(context, [row.spec for row in running])
@@ -110,25 +110,34 @@ async def stop(context: Context, name: str) -> DeploymentView:
 
 async def remove(context: Context, name: str) -> DeploymentView:
     """Stop all workloads of an application, and take them from the lists. Its volumes stay."""
-    rows = _workloads(context, name, "rm")
-    refuse_offsite(context.access, (row.spec for row in rows))
-    refuse_privileged(context, [rows[-1].spec])
-    app, ids = rows[0].spec.app, tuple(row.workload_id for row in rows)
-    await context.writer.apply(
-        Deploy(
-            at_ms=context.now_ms(),
-            actor=context.actor,
-            key=context.key,
-            app=app,
-            stop=ids,
-            dropped=Dropped.REMOVED,
-        )
-    )
+    await _make_way(context, list_removed(context, name))
+    rows = list_removed(context, name)
+    await context.writer.apply(replace(make_removal(context, rows), key=context.key))
     newest = {row.spec.name: row.workload_id for row in rows}
     items = (
         ChangeView(name=unique, change=Change.REMOVE, workload_id=item) for unique, item in newest.items()
     )
-    return DeploymentView(app=app, items=tuple(items))
+    return DeploymentView(app=rows[0].spec.app, items=tuple(items))
+
+
+def list_removed(context: Context, name: str) -> list[WorkloadRecord]:
+    """Return the workloads that go with an application, or refuse to remove it."""
+    rows = _workloads(context, name, "rm")
+    refuse_offsite(context.access, (row.spec for row in rows))
+    refuse_privileged(context, [rows[-1].spec])
+    return rows
+
+
+def make_removal(context: Context, rows: Sequence[WorkloadRecord]) -> Deploy:
+    """Return the command that removes the application of all these workloads."""
+    app, ids = rows[0].spec.app, tuple(row.workload_id for row in rows)
+    return Deploy(at_ms=context.now_ms(), actor=context.actor, app=app, stop=ids, dropped=Dropped.REMOVED)
+
+
+async def _make_way(context: Context, rows: Sequence[WorkloadRecord]) -> None:
+    """Let an operation that holds some workloads end first; a restricted user cannot cancel one."""
+    if not context.access.scope:
+        await context.services.transfers.jobs.make_way({row.spec.name for row in rows})
 
 
 def _workloads(context: Context, name: str, command: str) -> list[WorkloadRecord]:

@@ -322,7 +322,7 @@ async def enact(context: Context, plan: Plan) -> None:
     listening = await context.services.check_ports([row.workload_id for row, _ in updated])
     command = make_command(context, plan, listening)
     changes_records = command.source or (command.aim and replace(command.aim, unproven={}) != Aim())
-    if _changes(diffs) or plan.steer or plan.released or changes_records:
+    if _changes(diffs) or plan.steer or plan.released or changes_records or command.operation:
         await context.writer.apply(command)
     await note(context, request.app, noted(*KEEPS_VERSION))
 

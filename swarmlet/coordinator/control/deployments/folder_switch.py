@@ -41,7 +41,7 @@ async def _switch(context: Context, plan: Plan, job: Job) -> None:
     rows = oldest_first(cluster, request.app)
     replicas = [(row.workload_id, number) for row in rows for number in row.numbers]
     job.report(f"stopping {request.app} to copy its data")
-    async with steps.holding(replicas, "its data is being copied into host folders"):
+    async with steps.holding(job, replicas, "its data is being copied into host folders"):
         for node_uid, copies in plan.copies.items():
             node = cluster.called(node_uid)
             job.report(f"copying the data on {node}")

@@ -6,6 +6,9 @@ from collections.abc import Collection, Mapping, Sequence
 from types import MappingProxyType
 from typing import NamedTuple
 
+from msgspec import UNSET
+
+from swarmlet.coordinator.apps.operations import Progress
 from swarmlet.coordinator.apps.records import Aim
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.store.work_commands import Adjust, History, Steer
@@ -25,12 +28,14 @@ class Occasion(NamedTuple):
             images stay, and no job runs for having changed.
         done: At a restore, the jobs that have succeeded on the restored data.
         is_held: Whether the app was stopped for it, so that all of it starts afresh and no version waits.
+        operation: The record of the operation that it completes.
     """
 
     aim: Aim = Aim()
     stored: Mapping[str, WorkloadSpec] | None = None
     done: Collection[str] | None = None
     is_held: bool = False
+    operation: Progress = UNSET
 
 
 class Resumed(NamedTuple):

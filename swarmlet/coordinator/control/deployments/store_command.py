@@ -69,6 +69,7 @@ def make_command(context: Context, plan: Plan, listening: set[str]) -> Deploy:
         adjust=(*adjust, *plan.released),
         source=sources.find_new_source(cluster, request),
         aim=make_aim(cluster, plan),
+        operation=plan.occasion.operation,
     )
 
 

@@ -15,6 +15,7 @@ from swarmlet.coordinator.control import lookup, transfers
 from swarmlet.coordinator.control.contents import Incoming
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.images import pushed
+from swarmlet.coordinator.control.restores import exchange
 from swarmlet.coordinator.control.restores.placement import Restore
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.store import queries
@@ -284,7 +285,7 @@ class _Target:
             for name, digest in images.items():
                 own = dataclasses.replace(self.context, key=f"{self.context.key} {name}")
                 await pushed.push(own, ImageRequest(name=name, digest=digest))
-            work = await (await self._checked(request)).recorded(self.guard)
+            work = await exchange.prepare(await self._checked(request), self.guard)
             await work(self.job)
         return self.job.view.changes
 

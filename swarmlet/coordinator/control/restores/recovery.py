@@ -125,7 +125,7 @@ class _Recovery:
     async def run(self, apps: Sequence[AppOnNode], job: Job) -> None:
         backups = await self._backups(job) if any(app.volumes for app in apps) else []
         pool = pool_of(self.context.services.cluster)
-        steps = [await self._plan(app, backups, pool, job) for app in apps]
+        steps = [await self._plan_as_confirmed(app, backups, pool, job) for app in apps]
         views, changes = [step.view for step in steps], list[ChangeView]()
         job.view = replace(job.view, recovery=tuple(views))
         for index, step in enumerate(() if self.request.dry_run else steps):
@@ -161,7 +161,25 @@ class _Recovery:
                     found += (_Found(backup, lender, folder) for backup in listed.items)
         return sorted(found, key=lambda one: -one.backup.made_ms)
 
-    async def _plan(self, app: AppOnNode, backups: Sequence[_Found], pool: NodePool, job: Job) -> _Step:
+    async def _plan_as_confirmed(
+        self, app: AppOnNode, backups: Sequence[_Found], pool: NodePool, job: Job
+    ) -> _Step:
+        """Plan an application with the node and the backup that the user has agreed to, if there are such."""
+        name = app.application.name
+        if (agreed := next((one for one in self.request.confirmed or () if one.app == name), None)) is None:
+            return await self._plan(app, backups, pool, job, self.wanted)
+        named = [one for one in backups if one.backup.name == agreed.backup]
+        step = await self._plan(app, named, pool, job, lookup.member_named(self.context, agreed.to))
+        view = step.view
+        if (view.state, view.to, view.backup) == (RecoveryState.PLANNED, agreed.to, agreed.backup):
+            return step
+        why = "; ".join((f"the plan to restore it on {agreed.to} no longer holds", *view.notes))
+        notes = why, "run the recovery again to get a new plan"
+        return _Step(app, RecoveryView(app=name, state=RecoveryState.FAILED, notes=notes))
+
+    async def _plan(
+        self, app: AppOnNode, backups: Sequence[_Found], pool: NodePool, job: Job, wanted: NodeRecord | None
+    ) -> _Step:
         cluster, name = self.context.services.cluster, app.application.name
         skipped = RecoveryView(app=name, state=RecoveryState.SKIPPED)
         if why := recovery_plans.why_left(app, is_named=bool(self.request.apps)):
@@ -170,7 +188,7 @@ class _Recovery:
         usable = await self._newest_usable(app, backups, notes, job) if app.volumes else None
         if app.volumes and usable is None:
             return _Step(app, replace(skipped, notes=(*notes, recovery_plans.why_no_backup(cluster, app))))
-        target = recovery_plans.target_for(cluster, pool, app, self.node, self.wanted)
+        target = recovery_plans.target_for(cluster, pool, app, self.node, wanted)
         if isinstance(target, str):
             return _Step(app, replace(skipped, notes=(*notes, target)))
         notes += pins.notes_of(app.specs, recovery_plans.pins_for(app, self.node, target))

@@ -3,14 +3,11 @@
 import { html, useState } from "./vendor/preact.js";
 import { ask, Refusal } from "./wire.js";
 import { counted, Failure, few, size, Sure, useAnswer, useMay, useTask } from "./parts.js";
-import { liveReplicas, nodesOf, pageOf } from "./apps.js";
+import { liveReplicas, pageOf } from "./apps.js";
 import { Icon } from "./icon.js";
 import { modeOf } from "./work.js";
 
 const ENDED = ["succeeded", "failed", "stopped"];
-const POLL_MS = 500;
-// How long a workload may take to stop, beyond its grace period.
-const SLACK_S = 60;
 const part = encodeURIComponent;
 
 /** @param {Workload} one */
@@ -45,18 +42,6 @@ async function stop(app, isUnrestricted) {
   await removeObjects(app, isUnrestricted);
 }
 
-/** @param {Workload} one */
-async function untilStopped(one) {
-  const deadline = Date.now() + 1000 * (one.spec.stop_grace_s + SLACK_S);
-  while (nodesOf([await ask("GET", pathOf(one))]).length) {
-    if (Date.now() > deadline) throw refusal(`${one.name} has not stopped, so no data was deleted`, "delete its volumes under Storage later");
-    await new Promise((resolve) => { setTimeout(resolve, POLL_MS); });
-  }
-}
-
-/** @param {string} what @param {string} next */
-const refusal = (what, next) => new Refusal({ what, next });
-
 /**
  * Returns an offline node that has one of some volumes. If that copy stayed behind, it would become the app's data at its next deployment.
  * @param {Volume[]} volumes @param {object} silent
@@ -65,16 +50,15 @@ const offlineNode = (volumes, silent) => volumes.find((one) => Object.hasOwn(sil
 
 /** @param {App} app @param {boolean} isUnrestricted @param {boolean} withData */
 async function remove(app, isUnrestricted, withData) {
-  const { items, silent } = withData ? await ask("GET", "/v1/volumes") : { items: [], silent: {} };
-  const volumes = volumesOf(app, items);
-  const offline = offlineNode(volumes, silent);
-  if (offline) throw refusal(`${offline} has a volume of ${app.name} and is offline, so nothing was removed`, `start ${offline}, or remove that node first`);
+  if (withData) {
+    const { untilEnded } = await import("./deploying.js");
+    const ended = await untilEnded((await ask("DELETE", `/v1/applications/${part(app.name)}/volumes`, {})).items[0], () => {});
+    if (!ended) throw new Refusal({ what: "The coordinator restarted before the removal", next: "Try again" });
+    if (ended.code) throw new Refusal({ code: ended.code, what: ended.stage, next: ended.fields.hint });
+    return;
+  }
   await ask("DELETE", `/v1/applications/${part(app.name)}`, {});
   await removeObjects(app, isUnrestricted);
-  for (const one of withData ? app.workloads : []) await untilStopped(one);
-  for (const one of volumes.sort((a, b) => Number(b.leftover) - Number(a.leftover) || a.used_ms - b.used_ms)) {
-    await ask("DELETE", `/v1/nodes/${one.node_uid}/volumes/${part(one.workload)}/${one.replica}/${part(one.name)}`, {});
-  }
 }
 
 /** @param {{ app: App, removal: Task }} props */

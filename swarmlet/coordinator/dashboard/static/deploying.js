@@ -100,17 +100,25 @@ async function fetchImages(request, secrets, warnings, tell) {
   return found;
 }
 
+/**
+ * Returns a transfer once it has ended; nothing if a restart of the coordinator has cancelled it.
+ * @param {any} begun @param {Tell} tell
+ */
+export async function untilEnded(begun, tell) {
+  let job = begun;
+  while (job && !job.ended) {
+    tell(`${job.stage} ...`);
+    await new Promise((resolve) => { setTimeout(resolve, COPY_MS); });
+    job = (await ask("GET", "/v1/transfers")).items.find((/** @type {{ id: string }} */ one) => one.id === begun.id);
+  }
+  return job;
+}
+
 /** Deploys a request, and waits for the copy or the backup that may come first. @param {DeployRequest} request @param {Tell} tell */
 async function apply(request, tell) {
   const answer = await ask("POST", `/v1/deployments${request.copies ? "/copies" : ""}`, request);
   if (!request.copies && !answer.transfer) return answer;
-  let job = request.copies ? answer.items[0] : { id: answer.transfer, stage: "backing up" };
-  while (job && !job.ended) {
-    tell(`${job.stage} ...`);
-    await new Promise((resolve) => { setTimeout(resolve, COPY_MS); });
-    const { id } = job;
-    job = (await ask("GET", "/v1/transfers")).items.find((/** @type {{ id: string }} */ one) => one.id === id);
-  }
+  const job = await untilEnded(request.copies ? answer.items[0] : { id: answer.transfer, stage: "backing up" }, tell);
   if (!job) throw new Refusal({ what: "The coordinator restarted before the deployment", next: "Check the file again" });
   if (job.code) throw new Refusal({ code: job.code, what: job.stage, unchanged: request.copies ? "The app keeps using its volumes" : "Nothing was deployed", next: job.fields.hint });
   return { app: request.app, items: job.changes, warnings: [], remarks: [...job.notes, ...job.warnings] };

@@ -19,6 +19,7 @@ export function Recovery({ path: [node = ""] }) {
   useEffect(() => { begin({ dry_run: true }); }, [node, to]);
   const job = transfers.find((one) => one.id === id);
   const planned = job?.ended && !job.code ? job.recovery.filter((one) => one.state === "planned") : [];
+  const recover = () => begin({ apps: planned.map((one) => one.app), confirmed: planned.map((one) => ({ app: one.app, to: one.to, backup: one.backup })) });
   return html`<h1>Recover ${node}</h1>
     <p><label>Restore on <select value=${to} disabled=${Boolean(job && !job.ended)} onChange=${(event) => setTo(event.target.value)}>
       <option value="">choose automatically</option>${names.map((name) => html`<option key=${name} value=${name}>${name}</option>`)}</select></label></p>
@@ -31,5 +32,5 @@ export function Recovery({ path: [node = ""] }) {
     ${job?.code && html`<button type="button" onClick=${() => begin({ dry_run: true })}>Try again</button>`}
     ${job?.recovery.some((one) => one.state === "recovered") && html`<p>If ${node} is gone for good, remove it on <a href="#/nodes/${encodeURIComponent(node)}">its page</a>.</p>`}
     ${planned.length > 0 && html`<p><strong>Data written since the last backup will be lost.</strong> If ${node} may come back, wait for it instead.</p>
-      <button type="button" class="danger" onClick=${() => begin({ apps: planned.map((one) => one.app) })}>Recover ${planned.length === 1 ? planned[0].app : `${planned.length} apps`}</button>`}`;
+      <button type="button" class="danger" onClick=${recover}>Recover ${planned.length === 1 ? planned[0].app : `${planned.length} apps`}</button>`}`;
 }

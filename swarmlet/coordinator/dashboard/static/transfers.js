@@ -11,7 +11,7 @@ const INTERRUPTED = {
   ended: true, code: "SWL-582", stage: "the coordinator has restarted, so this may or may not be complete", size: 0, can_cancel: false, notes: [],
   recovery: [], fields: { hint: "no volume is partly written; to be sure that it is done, do it again" },
 };
-// The transfers that this page last saw running. A coordinator forgets them when it restarts.
+// The transfers that this page last saw running. A coordinator that restarts forgets those that had not begun to change data.
 const unfinished = new Map();
 
 /** Returns the coordinator's transfers, after those that it has forgotten before they ended. */

@@ -11,7 +11,7 @@ from msgspec import UnsetType
 from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.definitions import find_pull_schedule, with_pull_schedule
-from swarmlet.coordinator.store import apps, queries, rows, version_history
+from swarmlet.coordinator.store import apps, operations, queries, rows, version_history
 from swarmlet.coordinator.store.apply import app_records
 from swarmlet.coordinator.store.apply.rollouts import become, keep, steer
 from swarmlet.coordinator.store.apply.workloads import check_needs, stop, submit, with_needs
@@ -48,6 +48,7 @@ def deploy(db: sqlite3.Connection, command: Deploy, effects: Effects) -> None:
     app_records.record_deployment(db, command, before, effects)
     if command.source:
         apps.set_source(db, command.app, command.source, effects)
+    operations.save(db, command.operation, command.at_ms, effects)
 
 
 def _continue(db: sqlite3.Connection, workload_id: str, history: History) -> None:

@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.store import queries, rows, time_limits
+from swarmlet.coordinator.store import operations, queries, rows, time_limits
 from swarmlet.coordinator.store.apply import node_names
 from swarmlet.coordinator.store.apply.admission import insert_node
 from swarmlet.coordinator.store.apply.removal import remove
@@ -48,6 +48,7 @@ def mark_restored(db: sqlite3.Connection, command: MarkRestored, effects: Effect
                 "UPDATE workload SET rollout = ? WHERE workload_id = ?", (rows.text(rollout), row.workload_id)
             )
             effects.workload(row.workload_id)
+    operations.drop_unfinished(db)
     effects.touch()
     if command.keep_access:
         return

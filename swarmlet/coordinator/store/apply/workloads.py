@@ -11,7 +11,7 @@ import sqlite3
 from msgspec import UnsetType
 from msgspec.structs import replace
 
-from swarmlet.coordinator.store import queries, rows
+from swarmlet.coordinator.store import operations, queries, rows
 from swarmlet.coordinator.store.apply import app_records
 from swarmlet.coordinator.store.apply.removal import end
 from swarmlet.coordinator.store.apply.rollouts import ask_to_stop, steer
@@ -174,6 +174,7 @@ def plan_assignments(db: sqlite3.Connection, command: PlanAssignments, effects: 
         _place(db, place, command.at_ms, effects)
     for workload_id, reason in sorted(command.pending.items()):
         _set_pending_reason(db, workload_id, reason, effects)
+    operations.save(db, command.operation, command.at_ms, effects)
 
 
 def _lose(db: sqlite3.Connection, assignment: AssignmentRecord, at_ms: int, effects: Effects) -> None:

@@ -322,6 +322,7 @@ NEEDED = {
     ("GET", "/v1/applications/{name}/revisions"): Role.VIEWER,
     ("POST", "/v1/applications/{name}/rollback"): Role.OPERATOR,
     ("DELETE", "/v1/applications/{name}"): Role.OPERATOR,
+    ("DELETE", "/v1/applications/{name}/volumes"): Role.OPERATOR,
     ("POST", "/v1/nodes/{ref}/transfers/{name}"): Role.ADMIN,
     ("GET", "/v1/secrets"): Role.ADMIN,
     ("PUT", "/v1/secrets/{name}"): Role.ADMIN,

@@ -117,7 +117,7 @@ PLAIN = {
     "RestoreRequest": "deployment replace only made_ms done clean",
     "FolderRestoreRequest": "replace dry_run clean",
     "RestoreOptions": "replace dry_run clean",
-    "RecoverRequest": "dry_run",
+    "RecoverRequest": "dry_run confirmed",
     "OffsiteRequest": "variables passphrase keep limit_upload",
     "DownloadRequest": "before",
     "SecretRequest": "value update dry_run",

@@ -1,0 +1,98 @@
+"""Removes an app together with its volumes, as one operation."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+import msgspec
+from msgspec.structs import replace
+
+from swarmlet.coordinator.apps.operations import Operation, OperationKind
+from swarmlet.coordinator.control import volumes
+from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.deployments import app_lifecycle
+from swarmlet.coordinator.control.transfers import start_job
+from swarmlet.coordinator.store import objects
+from swarmlet.coordinator.transfers.jobs import Job
+from swarmlet.errors import Code, SwarmletError, usage_error
+from swarmlet.model.backups import TransferList
+from swarmlet.model.volume_list import VolumeView
+
+
+class _Plan(msgspec.Struct, frozen=True):
+    """The app whose volumes go; without one, the workload with this ``name``."""
+
+    app: str
+    name: str
+
+    def has(self, volume: VolumeView) -> bool:
+        return volume.app == self.app and bool(self.app or volume.workload == self.name)
+
+
+async def begin(context: Context, name: str) -> TransferList:
+    """Begin to remove an app with its volumes. Its backups and restores are cancelled, as far as they can be.
+
+    Raises:
+        SwarmletError: A node with one of them does not answer. Its copy would become the app's data.
+    """
+    jobs = context.services.transfers.jobs
+    if repeated := jobs.find(context.key):
+        return TransferList(items=(repeated.view,))
+    rows = app_lifecycle.list_removed(context, name[:255])
+    plan, names = _Plan(rows[0].spec.app, rows[0].spec.name), {row.spec.name for row in rows}
+    title, listed = plan.app or plan.name, await volumes.listing(context)
+    for away in (one.node for one in listed.items if plan.has(one) and not one.lost):
+        if away in listed.silent:
+            raise usage_error(
+                f"nothing was removed, because {away} holds a volume of {title} and is not responding",
+                f"start {away}; if it is lost, first run  stratoswarm rm {title}  and then,"
+                f" as an administrator,  stratoswarm nodes rm {away}",
+            )
+    await jobs.make_way(names, cancels=True)
+    return start_job(context, f"the removal of {title}", names, partial(_remove, context, plan))
+
+
+async def _remove(context: Context, plan: _Plan, job: Job) -> None:
+    steps, title = context.services.transfers.steps, plan.app or plan.name
+    rows = app_lifecycle.list_removed(context, title)
+    job.report(f"stopping {title}")
+    steps.hold(job, [row.workload_id for row in rows], "its data is being deleted")
+    record = steps.make_commit(job, OperationKind.REMOVE, context.actor, plan)
+    await context.writer.apply(replace(app_lifecycle.make_removal(context, rows), operation=record))
+    await _delete_volumes(context, plan, job)
+
+
+async def resume(context: Context, stored: Operation, job: Job) -> None:
+    """Go on with the removal that an earlier leader has begun."""
+    await _delete_volumes(context, context.services.transfers.steps.read_plan(stored, _Plan), job)
+
+
+async def _delete_volumes(context: Context, plan: _Plan, job: Job) -> None:
+    """Delete the volumes of a removed app once it has ended; wait for nodes that are away."""
+    steps, cluster = context.services.transfers.steps, context.services.cluster
+    has_objects = await context.reader.read(objects.has_any, plan.app)
+    if plan.app and has_objects:
+        from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - only for Kubernetes objects
+
+        await deploys.prune(context, plan.app)
+    await steps.stop([(key, number) for key in job.holds or () for number in cluster.latest(key)])
+    while True:
+        own = [one for one in (await volumes.listing(context)).items if plan.has(one)]
+        if not (away := await _delete_listed(context, own)):
+            break
+        await steps.wait_for_node(job, away, "cancelling keeps the volumes that are left")
+    job.report(f"removed {plan.app or plan.name} and its volumes")
+
+
+async def _delete_listed(context: Context, listed: Sequence[VolumeView]) -> str:
+    """Delete old copies first, so that the newest stays if any does; return the uid of a silent node."""
+    for one in sorted(listed, key=lambda one: (not one.leftover, one.used_ms)):
+        try:
+            await volumes.remove(context, one.node_uid, (one.workload, one.replica, one.name))
+        except SwarmletError as failure:
+            if failure.code == Code.NODE_UNREACHABLE:
+                return one.node_uid
+            if failure.code != Code.VOLUME_NOT_FOUND:  # an earlier leader has deleted it
+                raise
+    return ""

@@ -1,0 +1,163 @@
+"""A restore, a move or a removal ends whole or changes nothing, whatever dies at whichever step."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+
+import pytest
+
+from swarmlet.cli.admin import node_recover
+from swarmlet.coordinator.store.commands import MarkRestored
+from swarmlet.errors import Exit
+from swarmlet.link.stream_targets import InstallTarget
+from swarmlet.model.membership import Availability
+from swarmlet.model.requests import AvailabilityRequest
+from swarmlet.workloads.streams.transfers import Transfers
+from tests.sim.app_life.life import Life, Mishap, begin_life
+
+RESTORE = ("restore", "shop", "--folder", "backups", "--replace")
+
+
+def deploy_twice(life: Life) -> None:
+    """Back up an app to the folder, and give it other versions and more data."""
+    life.change_image("migrate")
+    life.deploy()
+    life.back_up(to_folder=True)
+    for name in ("migrate", "db", "web"):
+        life.change_image(name)
+    life.deploy()
+
+
+def list_images(life: Life) -> list[str]:
+    return sorted(one.image for one in life.world.list_running())
+
+
+def list_results(life: Life) -> list[str]:
+    """Return the code of each stored operation that has ended; that of a success is empty."""
+    return [one.view.code for one in life.world.read_store().operations if one.view.ended]
+
+
+OPERATIONS = {
+    "restore": lambda life: life.restore(life.in_folder),
+    "restore-elsewhere": lambda life: life.restore(life.in_folder, elsewhere=True),
+    "restore-only": lambda life: life.restore_data(life.in_folder),
+    "migrate": Life.move,
+    "rm": lambda life: life.remove(with_volumes=True),
+}
+
+
+@pytest.mark.parametrize("name", OPERATIONS)
+def test_a_new_leader_completes_what_was_committed_at_any_step(name) -> None:
+    with begin_life() as life:
+        for step in itertools.count(1):
+            life.file.pop("migrate", None)
+            deploy_twice(life)
+            known = {one.view.id for one in life.world.read_store().operations}
+            life.mishap, deaths = Mishap("leader", step), life.world.deaths
+            OPERATIONS[name](life)
+            stored = [one for one in life.world.read_store().operations if one.view.id not in known]
+            assert [(one.view.ended, one.view.code, one.plan) for one in stored] in ([], [(True, "", b"")])
+            # A client may see the app wait for a node that has not found the new leader yet.
+            assert (life.last_code in {Exit.DONE, Exit.NO_NODE_FITS}) is bool(stored), life.story[-1]
+            if life.world.deaths == deaths:
+                break
+        assert step > 4
+
+
+@contextlib.contextmanager
+def stall_restore():
+    """Yield a life whose restore waits for the node ``a``, which lost power right after its exchange.
+
+    Its client is dead.
+    """
+    install = Transfers._install
+    with begin_life() as life, pytest.MonkeyPatch.context() as monkeypatch:
+        deploy_twice(life)
+        world, node = life.world, life.world.nodes["a"]
+        assert life.find_node() == "a"
+
+        async def install_and_die(self, target: InstallTarget):
+            monkeypatch.setattr(Transfers, "_install", install)
+            await install(self, target)
+            world.loop.create_task(node.cut_power())
+            await world.loop.create_future()
+
+        monkeypatch.setattr(Transfers, "_install", install_and_die)
+        command = world.begin(*RESTORE)
+        assert world.finish(command, 200) is None
+        assert "waiting for a, which does not respond" in "".join(command.output)
+        command.is_killed = True
+        world.finish(command)
+        yield life
+        assert world.faults.found == []
+
+
+def test_a_restore_waits_for_its_node_through_a_change_of_the_leader() -> None:
+    with stall_restore() as life:
+        life.world.kill_leader()
+        life.world.sleep(60)
+        life.world.wait_for(life.world.switch_on(life.world.nodes["a"]))
+        life.world.sleep(60)
+        assert list_results(life) == [""]
+        life.states = [app.restore(life.in_folder.states[0]) for app in life.states]
+        life.check()
+
+
+@pytest.mark.parametrize(
+    "words", [("deploy",), ("rollback", "shop"), ("restart", "--app", "shop"), ("scale", "shop/web", "2")]
+)
+def test_nothing_changes_an_app_while_a_restore_holds_it(words) -> None:
+    with stall_restore() as life:
+        life.change_image("web")
+        life.write_file(life.file)
+        code, output = life.world.run(*words)
+        assert (code, "SWL-572: the restore of shop is in progress: waiting for a" in output) == (1, True), (
+            output
+        )
+
+
+def test_a_waiting_restore_is_a_problem_and_stop_ends_it_before_any_version_runs() -> None:
+    with stall_restore() as life:
+        assert "restore again with  --to NODE" in life.world.run("problems", "-o", "wide").output
+        life.world.run("stop", "--app", "shop")
+        assert list_results(life)[0] == "SWL-585"
+        life.world.wait_for(life.world.switch_on(life.world.nodes["a"]))
+        life.world.sleep(120)
+        assert list_images(life) == []
+
+
+@pytest.mark.parametrize("words", [(*RESTORE, "--to", "b"), ("nodes", "recover", "a", "--yes")])
+def test_a_restore_on_another_node_takes_the_place_of_a_waiting_one(words) -> None:
+    with stall_restore() as life:
+        life.world.run_well(*words)
+        assert list_results(life)[0] == "SWL-585"
+        assert {(one.node, one.image) for one in life.world.list_running()} == {("b", "db:0"), ("b", "web:0")}
+
+
+@pytest.mark.parametrize(("cordoned", "result"), [("", {"b"}), ("b", set())])
+def test_a_recovery_uses_the_confirmed_node_or_none(monkeypatch, cordoned, result) -> None:
+    with begin_life() as life:
+        life.deploy()
+        life.back_up(to_folder=True)
+        life.world.wait_for(life.world.nodes["a"].cut_power())
+        life.world.sleep(120)
+
+        def agree(*_question) -> None:
+            api = _question[-2]
+            for name in filter(None, [cordoned]):
+                api.nodes.set_availability(name, AvailabilityRequest(availability=Availability.CORDONED))
+
+        monkeypatch.setattr(node_recover, "agree", agree)
+        code, output = life.world.run("nodes", "recover", "a")
+        assert {one.node for one in life.world.list_running()} == result
+        assert bool(code) is ("the plan to restore it on b no longer holds" in output) is bool(cordoned)
+
+
+def test_a_cluster_backup_brings_back_no_unfinished_operation() -> None:
+    with stall_restore() as life:
+        assert [bool(one.plan) for one in life.world.read_store().operations] == [True]
+        life.world.apply(
+            MarkRestored(at_ms=life.world.clock.wall_ms(), actor="sim", number=1, keep_access=True)
+        )
+        assert life.world.read_store().operations == ()
