@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from swarmlet.client import applications, transfers, wait
+from swarmlet.client import transfers, wait
 from swarmlet.client.api import Api
 from swarmlet.client.polling import wait_until
 from swarmlet.client.reporter import Reporter
@@ -36,7 +36,6 @@ def remove(api: Api, name: str, reporter: Reporter, *, with_volumes: bool) -> li
         transfers.follow(api, reporter, api.deployments.remove_with_volumes(name).items[0])
         return []
     removed = api.deployments.remove(name)
-    applications.remove_objects(filter(None, [removed.app]), api)
     for change in removed.items:
         fetch = partial(api.workloads.get, change.workload_id)
         limit = fetch().spec.stop_grace_s + wait.PLACE_S

@@ -1,4 +1,4 @@
-"""Finds the workloads of applications, and removes their objects of Kubernetes."""
+"""Finds the workloads of applications."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import contextlib
 from collections.abc import Iterable, Iterator, Sequence
 
 from swarmlet.client.api import Api
-from swarmlet.errors import Code, NotFoundError, SwarmletError, usage_error
+from swarmlet.errors import NotFoundError, usage_error
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.views import WorkloadView
 
@@ -51,13 +51,3 @@ def suggest_app_option(command: str, purpose: str) -> Iterator[None]:
         if app := unknown.fields.get("app"):
             unknown.fields["instead"] = f"{app} is an app; to {purpose}:  stratoswarm {command} --app {app}"
         raise
-
-
-def remove_objects(apps: Iterable[str], api: Api) -> None:
-    """Remove the objects of stopped applications, if they have any, so that none starts a workload again."""
-    for app in apps:
-        try:
-            api.objects.remove(app)
-        except SwarmletError as refusal:
-            if refusal.code != Code.OUTSIDE_THE_SCOPE:
-                raise

@@ -22,6 +22,8 @@ from swarmlet.model.workload import MOST_REPLICAS
 
 #: The name of a backup: that of its application, and its time.
 BACKUP_NAME: Final = re.compile(r"([a-z0-9-]+)-(\d{8}T\d{6}Z)\.tar")
+#: The most backups in the list of a folder.
+MOST_LISTED: Final = 2000
 #: Errors after which a transfer goes on: a connection ended, or a node has not yet noticed that.
 INTERRUPTED: Final = frozenset({Code.NODE_UNREACHABLE, Code.TRANSFER_INTERRUPTED, Code.COPY_UNDER_WAY})
 _Folders = Annotated[

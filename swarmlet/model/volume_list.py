@@ -16,7 +16,7 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     in the cluster; if it belongs to an application, that is ``app``, and ``service`` its name there.
     The last backup is ``verified`` if it was read back. A ``leftover`` is an old copy: the workload has gone
     on with one on another node. With ``backup_removed``, the node with its last backup was removed;
-    with ``backup_offline``, it is down.
+    with ``backup_offline``, it is down; with ``backup_missing``, its folder no longer has that backup.
     ``backup_name`` is the name of its app in backups, such as ``my-app`` for ``My_App``.
     ``next_step`` says what to do about a lost volume. One with a ``folder`` stands for that host folder: it
     is not measured, and removing it deletes no file. ``shown_workload`` is the name by which commands find
@@ -40,6 +40,7 @@ class VolumeView(msgspec.Struct, frozen=True, kw_only=True):
     leftover: bool = False
     backup_removed: bool = False
     backup_offline: bool = False
+    backup_missing: bool = False
     backup_name: str = ""
     next_step: str = ""
     folder: str = ""

@@ -8,17 +8,14 @@ import os
 import stat
 from collections.abc import Callable, Collection, Iterator
 from functools import lru_cache, partial
-from typing import IO, Final, NamedTuple
+from typing import IO, NamedTuple
 
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.backup_layout import KEEP, NO_ORIGIN, Origin, protection_warning
-from swarmlet.model.backups import BACKUP_NAME
+from swarmlet.model.backups import BACKUP_NAME, MOST_LISTED
 from swarmlet.model.names import few, to_node_name
 from swarmlet.system import portable
 from swarmlet.transfer.archive import Label, file_name, open_archive, read_manifest
-
-#: The most backups in the list of a folder.
-MOST_LISTED: Final = 2000
 
 
 def newest_backups(folder: str) -> dict[str, os.stat_result]:

@@ -154,6 +154,40 @@ def test_a_recovery_uses_the_confirmed_node_or_none(monkeypatch, cordoned, resul
         assert bool(code) is ("the plan to restore it on b no longer holds" in output) is bool(cordoned)
 
 
+def test_a_removal_with_volumes_cancels_a_restore_and_leaves_nothing() -> None:
+    with stall_restore() as life:
+        assert "nothing was removed, because a" in life.world.run("rm", "shop", "--volumes", "--yes").output
+        life.world.wait_for(life.world.switch_on(life.world.nodes["a"]))
+        life.world.sleep(0.2)
+        life.world.run_well("rm", "shop", "--volumes", "--yes")
+        life.states = [app.remove(with_volumes=True) for app in life.states]
+        life.check()
+
+
+def test_a_restart_reaches_all_services_without_its_client() -> None:
+    with begin_life() as life:
+        life.deploy()
+        before = life.world.list_running()
+        life.mishap = Mishap("client", 1)
+        life.restart()
+        assert [one in before for one in life.world.list_running()] == [False, False]
+
+
+def test_a_deleted_backup_is_a_problem_until_the_next_one() -> None:
+    with begin_life() as life:
+        life.deploy()
+        life.back_up(to_folder=True)
+        assert "verified" in life.world.run_well("volume", "ls")
+        (file,) = life.world.folder.glob("**/shop-*.tar")
+        file.unlink()
+        life.world.sleep(660)
+        assert "the last backup of shop is gone" in life.world.run("problems").output
+        assert "backup deleted" in life.world.run_well("volume", "ls")
+        life.back_up(to_folder=True)
+        assert "backup of shop" not in life.world.run("problems").output
+        assert "verified" in life.world.run_well("volume", "ls")
+
+
 def test_a_cluster_backup_brings_back_no_unfinished_operation() -> None:
     with stall_restore() as life:
         assert [bool(one.plan) for one in life.world.read_store().operations] == [True]

@@ -99,6 +99,8 @@ def _note(volume: VolumeView) -> str:
         return "-"
     if volume.backup_removed:
         return "backup on a removed node"
+    if volume.backup_missing:
+        return "backup deleted"
     if volume.backup_offline:
         return "backup on a node that is down"
     return "verified" if volume.verified else "not verified" if volume.backed_up_ms else "no backup"

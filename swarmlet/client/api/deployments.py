@@ -58,6 +58,10 @@ class DeploymentsRoutes(Routes):
             DeploymentView, "POST", f"/v1/applications/{part(app)}/rollback", request
         )
 
+    def restart(self, app: str) -> DeploymentView:
+        """Restart all running services of an application."""
+        return self._transport.change(DeploymentView, "POST", f"/v1/applications/{part(app)}/restart")
+
     def remove(self, app: str) -> DeploymentView:
         """Stop an application and remove it; its volumes stay."""
         return self._transport.change(DeploymentView, "DELETE", f"/v1/applications/{part(app)}")

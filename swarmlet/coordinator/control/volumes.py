@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.scheduling.volume_affinity import at_home
-from swarmlet.coordinator.state.backup_folders import backup_node_state, is_backup_damaged
+from swarmlet.coordinator.state.backup_folders import backup_node_state, find_last_backup
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import Loss, error_of, losses, outdated_with
 from swarmlet.coordinator.state.names import shown_name
@@ -20,6 +20,7 @@ from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import known_on, volumes_of
 from swarmlet.coordinator.state.volume_owners import find_user, name_user, name_volume
 from swarmlet.coordinator.store.work_commands import EnterReplica, Steer, SteerWorkload
+from swarmlet.coordinator.transfers import missing_backups
 from swarmlet.coordinator.transfers.application_lookup import backup_name_of
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.node_stream import read_answer
@@ -61,7 +62,8 @@ async def listing(context: Context) -> VolumeList:
             silent[node.name] = str(failure.fields.get("detail") or failure)
             return NodeVolumes(volumes_of(node))
 
-    answers = await asyncio.gather(*map(kept_on, nodes))
+    checking = missing_backups.check_folders(context.services.transfers.steps)
+    answers, _ = await asyncio.gather(asyncio.gather(*map(kept_on, nodes)), checking)
     items = [
         _view(cluster, node, volume, [user for key, user in answer.used if key == volume.key])
         for node, answer in zip(nodes, answers, strict=True)
@@ -186,7 +188,8 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
     backup_node = backup_node_state(cluster, kept)
     is_removed = backup_node in PAST
     backup_name = backup_name_of(app) if app else kept.workload
-    is_damaged = is_backup_damaged(cluster, backup_name, kept)
+    backup = find_last_backup(backup_name, kept)
+    is_missing = backup in cluster.missing_backups
     return VolumeView(
         name=kept.name,
         workload=kept.workload,
@@ -201,7 +204,8 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
         lost=kept.lost,
         app=app,
         service=service,
-        verified=bool(kept.verified) and not is_removed and not is_damaged,
+        verified=bool(backup) and not (is_removed or is_missing or backup in cluster.damaged_backups),
+        backup_missing=is_missing,
         backup_removed=is_removed,
         backup_offline=backup_node is NodeState.DOWN,
         backup_name=backup_name,

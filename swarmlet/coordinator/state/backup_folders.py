@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from swarmlet.coordinator.feasibility.user_scopes import has_workload
-from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.cluster_state import BackupKey, ClusterState
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.model.membership import NodeState
 from swarmlet.model.people import Granted
@@ -49,12 +49,10 @@ def limited_reader(cluster: ClusterState, folder: str) -> tuple[WorkloadRecord, 
     return None
 
 
-def is_backup_damaged(cluster: ClusterState, app: str, volume: Kept) -> bool:
-    """Return whether the last backup of a volume of an application was found damaged."""
-    if not volume.verified:
-        return False
-    backup = volume.verified.node_uid, volume.verified.folder, app, volume.backed_up_ms // 1000
-    return backup in cluster.damaged_backups
+def find_last_backup(app: str, volume: Kept) -> BackupKey | None:
+    """Return the last backup of a volume of an application, if that was verified."""
+    place = volume.verified
+    return (place.node_uid, place.folder, app, volume.backed_up_ms // 1000) if place else None
 
 
 def backup_node_state(cluster: ClusterState, volume: Kept) -> NodeState | None:

@@ -69,6 +69,9 @@ _EXPECTED = frozenset(set(AssignmentState) - {AssignmentState.STOPPED, Assignmen
 #: Most ended assignments kept for each node, newest last.
 _ENDED_MOST = 64
 
+#: A backup in a host folder: the uid of its node, the folder, its app, and the Unix second when it was made.
+BackupKey = tuple[str, str, str, int]
+
 
 class ClosedPorts(NamedTuple):
     """The closed ports of a replica; the ``missed`` ones have refused a visitor, or hold up an update."""
@@ -123,8 +126,9 @@ class ClusterState:
         self.ailments: dict[str, tuple[str, ...]] = {}
         #: When each folder, by its node's uid and its name, last got a backup from this coordinator.
         self.backups_written_ms: dict[tuple[str, str], int] = {}
-        #: The backups that were found damaged: a node's uid, its folder, the app, and the Unix second.
-        self.damaged_backups: set[tuple[str, str, str, int]] = set()
+        #: The backups that were found damaged, and those that their folders no longer have.
+        self.damaged_backups: set[BackupKey] = set()
+        self.missing_backups: set[BackupKey] = set()
         #: Whether each replica that should listen does so; ``None`` until it was tried (``port_checks.py``).
         self.listening: dict[str, bool | None] = {}
         #: The closed ports of the replicas that have others open.

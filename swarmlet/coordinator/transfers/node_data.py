@@ -8,7 +8,7 @@ from typing import NamedTuple
 from swarmlet.clock import spoken
 from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.feasibility.filters import barred, unmet
-from swarmlet.coordinator.state.backup_folders import backup_node_state, is_backup_damaged
+from swarmlet.coordinator.state.backup_folders import backup_node_state, find_last_backup
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import loss_of, predecessors
 from swarmlet.coordinator.state.names import is_over
@@ -122,8 +122,9 @@ def backup_state(cluster: ClusterState, node: NodeRecord, app: AppOnNode, now_ms
     age = f"backup {spoken((now_ms - oldest.backed_up_ms) / 1000)} old"
     if not oldest.verified:
         return age
-    if is_backup_damaged(cluster, app.application.name, oldest):
-        return f"{age}, but damaged"
+    backup = find_last_backup(app.application.name, oldest)
+    if backup in cluster.damaged_backups | cluster.missing_backups:
+        return f"{age}, but {'deleted' if backup in cluster.missing_backups else 'damaged'}"
     if oldest.verified.node_uid == node.node_uid:
         return f"{age}, but also stored on {node.name}"
     state = backup_node_state(cluster, oldest)

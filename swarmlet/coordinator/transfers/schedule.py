@@ -8,6 +8,7 @@ each further backup would delete an older one. So the folder decides: a schedule
 from __future__ import annotations
 
 import asyncio
+import itertools
 import shutil
 from collections.abc import Iterable
 from functools import partial
@@ -18,6 +19,7 @@ from swarmlet.clock import spoken
 from swarmlet.coordinator.apps.operations import Operation
 from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.transfers import missing_backups
 from swarmlet.coordinator.transfers.application_lookup import (
     Application,
     make_origin,
@@ -48,6 +50,8 @@ if TYPE_CHECKING:
 
 #: Seconds between two looks at the schedules.
 LOOK_S: Final = 20.0
+#: Looks between two checks that the folders still have the last backups.
+_LOOKS_PER_CHECK: Final = 30
 #: Seconds after which a failed backup is tried again; each further failure doubles them, up to the second.
 _RETRY_S, _MOST_RETRY_S = 60.0, 3600.0
 #: Seconds after which a due backup counts as missed, although it has not failed.
@@ -129,9 +133,11 @@ class Transfers:
         """Look at the schedules until cancelled, which ends all jobs too."""
         try:
             await self.clear_scratch()  # after a crash
-            while True:
+            for looks in itertools.count(1):
                 await asyncio.sleep(LOOK_S)
                 self.look()
+                if looks % _LOOKS_PER_CHECK == 0:
+                    await missing_backups.check_folders(self.steps)
                 if self.upload:
                     self.upload.drop_if_abandoned()
         finally:
@@ -241,7 +247,10 @@ class Transfers:
                 )
                 step = "start or scale up that workload, or remove it from the file and deploy with --prune"
                 notes.append(Note(f"backup-partial:{name}", summary, step=step))
-        notes += filter(None, [self.failed_cluster_backup])
+        notes += (
+            *missing_backups.describe_missing(self.steps.cluster),
+            *filter(None, [self.failed_cluster_backup]),
+        )
         # A note on the folder replaces that of the failure which it causes.
         notes += filter(None, (schedule_note(self.steps.cluster, *item) for item in self._policies.items()))
         missed = {note.key: note._replace(kind=ProblemKind.BACKUP_MISSED) for note in notes}

@@ -180,10 +180,8 @@ def stop(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         )
     items = applications.in_start_order(args.app, api)[::-1]
     members = [item.workload_id for item in items]
-    apps = {item.spec.app for item in items}
-    for app in apps:
+    for app in {item.spec.app for item in items}:
         api.deployments.stop(app)
-    applications.remove_objects(apps, api)
     return with_each([*args.workload, *members], lambda name: _stop(name, args, api, render), render)
 
 

@@ -103,20 +103,15 @@ def restart(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if not args.workload and not args.app:
         hint = "stratoswarm restart NAME,  or  restart --app APP  for a whole app"
         raise usage_error("no workload or app was given to restart", hint)
-    members = applications.in_start_order(args.app, api)
-    services = {item.name: item for item in members if not ends_by_itself(item.spec)}
-    if not args.workload and not services:
-        raise usage_error("that app has only tasks, and no services to restart", "stratoswarm trigger NAME")
 
-    def renew(name: str) -> None:
-        before = services.get(name)
-        item = before and before.spec.together and api.workloads.get(before.workload_id)
-        if not (before and item and item.version > before.version):  # else it restarts with another one
-            with applications.suggest_app_option("restart", "restart all its services"):
-                item = api.workloads.restart(name)
+    def restart_workload(name: str) -> None:
+        with applications.suggest_app_option("restart", "restart all its services"):
+            item = api.workloads.restart(name)
         _follow(item, args, api, render)
 
-    return with_each([*args.workload, *services], renew, render)
+    code = with_each(args.workload, restart_workload, render)
+    changes = {one.name: one for app in dict.fromkeys(args.app) for one in api.deployments.restart(app).items}
+    return max(code, _follow_changes(changes, args, api, render)) if changes else code
 
 
 def add_steer(parser: Parser, action: str) -> None:
@@ -167,7 +162,7 @@ def rollback(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     members = [item for item in api.workloads.list(ended=args.to is None).items if item.spec.app in apps]
     if members and args.to is None:
         changes = api.deployments.roll_back(members[0].spec.app, AppRollbackRequest()).items
-        return _follow_rollback({change.name: change for change in changes}, args, api, render)
+        return _follow_changes({change.name: change for change in changes}, args, api, render)
     # Versions belong to one service, which may have the name of its app.
     services = [item for item in members if not ends_by_itself(item.spec)]
     services = [item for item in services if item.spec.own_name in apps] or services
@@ -178,7 +173,7 @@ def rollback(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     return steer(UpdateAction.REVERT, args, api, render)
 
 
-def _follow_rollback(
+def _follow_changes(
     changes: Mapping[str, ChangeView], args: argparse.Namespace, api: Api, render: Renderer
 ) -> Exit:
     def follow(name: str) -> None:

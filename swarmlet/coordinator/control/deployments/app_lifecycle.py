@@ -1,4 +1,4 @@
-"""Stops an application, starts it again, and removes it."""
+"""Stops, starts, restarts and removes a whole application."""
 
 from __future__ import annotations
 
@@ -15,20 +15,23 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.plans import Occasion
 from swarmlet.coordinator.control.deployments.stored_requests import request_for
+from swarmlet.coordinator.control.workloads import scaling
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_latest
 from swarmlet.coordinator.state.job_results import list_awaited
 from swarmlet.coordinator.state.names import has_failed, is_over, oldest_first, shown_name
 from swarmlet.coordinator.state.rendering import render
 from swarmlet.coordinator.state.safe_target import find_safe_target, is_unfinished
+from swarmlet.coordinator.store import objects
 from swarmlet.coordinator.store.work_commands import Deploy
 from swarmlet.errors import Code, error, invalid_request
+from swarmlet.model.apps import in_start_order
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.names import to_node_name
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Dropped
 from swarmlet.model.warning_classes import Harmless
-from swarmlet.model.workload import WorkloadSpec, is_service
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself, is_service
 
 
 async def start(context: Context, name: str) -> DeploymentView:
@@ -100,6 +103,7 @@ async def stop(context: Context, name: str) -> DeploymentView:
     )
     if ids:
         await context.writer.apply(replace(command, intent=f"stop:{command.app or name}"))
+    await remove_objects(context, command.app)
     stopped = (row for row in map(cluster.workloads.get, ids) if row)
     items = (
         ChangeView(name=shown_name(cluster, row.spec), change=Change.REMOVE, workload_id=row.workload_id)
@@ -108,11 +112,45 @@ async def stop(context: Context, name: str) -> DeploymentView:
     return DeploymentView(app=command.app, items=tuple(items))
 
 
+async def restart(context: Context, name: str) -> DeploymentView:
+    """Exchange the replicas of all running services of an application, in one step."""
+    cluster = context.services.cluster
+    running = [row for row in _workloads(context, name, "restart --app") if not is_over(cluster, row)]
+    services = [row for row in running if not ends_by_itself(row.spec)]
+    if not services:
+        hint = "stratoswarm trigger NAME" if running else f"stratoswarm start {name}"
+        raise invalid_request(f"{name} has no running service to restart", hint)
+    update = tuple([await scaling.make_restart(context, row) for row in services])
+    app, now_ms = services[0].spec.app, context.now_ms()
+    await context.writer.apply(
+        Deploy(
+            at_ms=now_ms,
+            actor=context.actor,
+            key=context.key,
+            intent=f"restart:{name}",
+            app=app,
+            update=update,
+        )
+    )
+    rows = in_start_order(cluster.workloads[row.workload_id] for row in services)
+    items = (
+        ChangeView(
+            name=shown_name(cluster, row.spec),
+            change=Change.UPDATE,
+            workload_id=row.workload_id,
+            version=row.version,
+        )
+        for row in rows
+    )
+    return DeploymentView(app=app, items=tuple(items))
+
+
 async def remove(context: Context, name: str) -> DeploymentView:
     """Stop all workloads of an application, and take them from the lists. Its volumes stay."""
     await _make_way(context, list_removed(context, name))
     rows = list_removed(context, name)
     await context.writer.apply(replace(make_removal(context, rows), key=context.key))
+    await remove_objects(context, rows[0].spec.app)
     newest = {row.spec.name: row.workload_id for row in rows}
     items = (
         ChangeView(name=unique, change=Change.REMOVE, workload_id=item) for unique, item in newest.items()
@@ -132,6 +170,15 @@ def make_removal(context: Context, rows: Sequence[WorkloadRecord]) -> Deploy:
     """Return the command that removes the application of all these workloads."""
     app, ids = rows[0].spec.app, tuple(row.workload_id for row in rows)
     return Deploy(at_ms=context.now_ms(), actor=context.actor, app=app, stop=ids, dropped=Dropped.REMOVED)
+
+
+async def remove_objects(context: Context, app: str) -> None:
+    """Remove the Kubernetes objects that could start workloads of a stopped application again."""
+    has_objects = not context.access.scope and await context.reader.read(objects.has_any, app)
+    if app and has_objects:
+        from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - most clusters never need it
+
+        await deploys.prune(context, app)
 
 
 async def _make_way(context: Context, rows: Sequence[WorkloadRecord]) -> None:

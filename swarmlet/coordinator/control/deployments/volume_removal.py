@@ -13,7 +13,6 @@ from swarmlet.coordinator.control import volumes
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import app_lifecycle
 from swarmlet.coordinator.control.transfers import start_job
-from swarmlet.coordinator.store import objects
 from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.errors import Code, SwarmletError, usage_error
 from swarmlet.model.backups import TransferList
@@ -71,11 +70,7 @@ async def resume(context: Context, stored: Operation, job: Job) -> None:
 async def _delete_volumes(context: Context, plan: _Plan, job: Job) -> None:
     """Delete the volumes of a removed app once it has ended; wait for nodes that are away."""
     steps, cluster = context.services.transfers.steps, context.services.cluster
-    has_objects = await context.reader.read(objects.has_any, plan.app)
-    if plan.app and has_objects:
-        from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - only for Kubernetes objects
-
-        await deploys.prune(context, plan.app)
+    await app_lifecycle.remove_objects(context, plan.app)
     await steps.stop([(key, number) for key in job.holds or () for number in cluster.latest(key)])
     while True:
         own = [one for one in (await volumes.listing(context)).items if plan.has(one)]

@@ -37,6 +37,7 @@ from swarmlet.link.stream_targets import (
 )
 from swarmlet.model.backups import (
     BACKUP_NAME,
+    MOST_LISTED,
     BackupList,
     FetchRequest,
     FolderRestoreRequest,
@@ -53,7 +54,6 @@ from swarmlet.model.requests import DeployRequest, ImageRequest
 from swarmlet.model.warning_classes import WarningText
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.transfer.archive import Manifest
-from swarmlet.transfer.backup_folder import MOST_LISTED
 from swarmlet.transfer.restore import restore
 from swarmlet.transfer.restore_choices import check_options
 

@@ -125,12 +125,28 @@ async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:
 async def restart(context: Context, ref: str, replicas: int | None = None) -> WorkloadView:
     """Exchange every replica for a new one of the same kind; ``replicas`` sets their number too."""
     row = changeable(context, ref, "restarted")
-    env = context.services.cluster.version(row.workload_id).env
+    asked = await make_restart(context, row, replicas)
+    return await exchange(context, row, asked.spec, asked.env)
+
+
+async def make_restart(context: Context, row: WorkloadRecord, replicas: int | None = None) -> Asked:
+    """Return the version by which a workload restarts, with the present values of its secrets."""
     # A user with a scope gives a workload no secret, and takes none from it.
     spec = row.spec if context.access.scope else await with_secrets(context.reader, row.spec)
-    return await exchange(
-        context, row, replace(spec, replicas=row.wanted if replicas is None else replicas), env
-    )
+    spec = replace(spec, replicas=row.wanted if replicas is None else replicas)
+    _refuse_exchange(context, row, spec)
+    return Asked(row.workload_id, spec, context.services.cluster.version(row.workload_id).env, at_once=True)
+
+
+def _refuse_exchange(context: Context, row: WorkloadRecord, spec: WorkloadSpec) -> None:
+    latest, next_version = context.services.cluster.latest(row.workload_id), row.rollout.next
+    if row.spec.keeps_volumes and any(record.version == next_version for record in latest.values()):
+        raise invalid_request(
+            f"an update of {row.spec.full_name} is unfinished: some replicas and their volumes are already at"
+            f" version {next_version}",
+            f"to update the remaining replicas now, run  stratoswarm update resume {row.spec.full_name}",
+        )
+    _check_domains(context, row, spec, spec.replicas)
 
 
 async def exchange(  # noqa: PLR0913 - the version, and why it comes
@@ -146,14 +162,7 @@ async def exchange(  # noqa: PLR0913 - the version, and why it comes
 
     One that ``is_redefined`` by that makes a revision of its app.
     """
-    latest, next_version = context.services.cluster.latest(row.workload_id), row.rollout.next
-    if row.spec.keeps_volumes and any(record.version == next_version for record in latest.values()):
-        raise invalid_request(
-            f"an update of {row.spec.full_name} is unfinished: some replicas and their volumes are already at"
-            f" version {next_version}",
-            f"to update the remaining replicas now, run  stratoswarm update resume {row.spec.full_name}",
-        )
-    _check_domains(context, row, spec, spec.replicas)
+    _refuse_exchange(context, row, spec)
     application = Dependencies(context.services.cluster, row.instance) if row.spec.together else None
     dependents = (
         Asked(other.workload_id, replace(other.spec, replicas=other.wanted), other.env, at_once=True)

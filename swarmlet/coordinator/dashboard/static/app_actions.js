@@ -23,24 +23,8 @@ const isService = (one) => !["batch", "cron"].includes(modeOf(one));
 /** @param {App} app @param {Volume[]} volumes */
 export const volumesOf = (app, volumes) => volumes.filter((one) => (app.single ? !one.app && one.workload === app.name : one.app === app.name));
 
-/** @param {App} app */
-async function restart(app) {
-  for (const one of app.workloads.filter(isActive).filter(isService)) {
-    // A service may have restarted together with one that it depends on.
-    if ((await ask("GET", pathOf(one))).version === one.version) await ask("POST", `${pathOf(one)}/restart`, {});
-  }
-}
-
-/** Removes the stored Kubernetes objects of an app, which could start its workloads again. @param {App} app @param {boolean} mayRemove */
-async function removeObjects(app, mayRemove) {
-  if (mayRemove && app.workloads.some((one) => one.spec.pod)) await ask("DELETE", `/v1/namespaces/${part(app.name)}/objects`, {});
-}
-
-/** @param {App} app @param {boolean} isUnrestricted */
-async function stop(app, isUnrestricted) {
-  await ask("POST", app.single ? `${pathOf(app.workloads[0])}/stop` : `/v1/applications/${part(app.name)}/stop`, {});
-  await removeObjects(app, isUnrestricted);
-}
+/** @param {App} app @param {"stop" | "restart"} action */
+const change = (app, action) => ask("POST", `${app.single ? pathOf(app.workloads[0]) : `/v1/applications/${part(app.name)}`}/${action}`, {});
 
 /**
  * Returns an offline node that has one of some volumes. If that copy stayed behind, it would become the app's data at its next deployment.
@@ -48,8 +32,8 @@ async function stop(app, isUnrestricted) {
  */
 const offlineNode = (volumes, silent) => volumes.find((one) => Object.hasOwn(silent, one.node) && !one.lost)?.node;
 
-/** @param {App} app @param {boolean} isUnrestricted @param {boolean} withData */
-async function remove(app, isUnrestricted, withData) {
+/** @param {App} app @param {boolean} withData */
+async function remove(app, withData) {
   if (withData) {
     const { untilEnded } = await import("./deploying.js");
     const ended = await untilEnded((await ask("DELETE", `/v1/applications/${part(app.name)}/volumes`, {})).items[0], () => {});
@@ -58,7 +42,6 @@ async function remove(app, isUnrestricted, withData) {
     return;
   }
   await ask("DELETE", `/v1/applications/${part(app.name)}`, {});
-  await removeObjects(app, isUnrestricted);
 }
 
 /** @param {{ app: App, removal: Task }} props */
@@ -71,7 +54,7 @@ export function AppActions({ app, removal }) {
   const start = () => task.run("Starting ...", () => ask("POST", `/v1/applications/${part(app.name)}/start`, {}));
   /** @param {boolean} withData */
   const removeApp = (withData) => removal.run(`Removing ${app.name} ...`, async () => {
-    await remove(app, isUnrestricted, withData);
+    await remove(app, withData);
     location.hash = "#/apps";
   });
   /** @param {string} title @param {string} icon */
@@ -81,10 +64,10 @@ export function AppActions({ app, removal }) {
       ${canStart && html`<button type="button" class="primary" onClick=${start}><${Icon} name="play" />Start</button>`}
       ${!canStart && html`<a class="button primary" href=${pageOf(app, "file")}><${Icon} name="rocket" />Update</a>`}
       ${app.workloads.filter(isActive).some(isService) && html`<button type="button"
-        onClick=${() => task.run("Restarting ...", () => restart(app))}><${Icon} name="rotate-cw" />Restart</button>`}
+        onClick=${() => task.run("Restarting ...", () => change(app, "restart"))}><${Icon} name="rotate-cw" />Restart</button>`}
       ${app.workloads.some(isActive) && toggle("Stop", "square")}${toggle("Remove", "trash-2", "danger")}</div>
     <div class="whole">
-      ${asking === "Stop" && html`<${Sure} yes="Stop ${app.name}" close=${close} act=${() => task.run("Stopping ...", () => stop(app, isUnrestricted))}
+      ${asking === "Stop" && html`<${Sure} yes="Stop ${app.name}" close=${close} act=${() => task.run("Stopping ...", () => change(app, "stop"))}
         text="All services of ${app.name} will stop. Its data is kept, and you can start it again." />`}
       ${asking === "Remove" && html`<${Removal} app=${app} close=${close} act=${removeApp} mayDelete=${isUnrestricted} />`}
       <${Failure} why=${task.failure || removal.failure} /></div>`;

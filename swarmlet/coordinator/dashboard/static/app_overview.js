@@ -82,7 +82,7 @@ export function LastBackup({ of: one }) {
   if (one.leftover) return "not needed (old copy)";
   if (!one.backed_up_ms) return html`<span class="warn">never</span>`;
   if (one.backup_offline) return html`<${Moment} ms=${one.backed_up_ms} />, on a node that is down`;
-  return html`<${Moment} ms=${one.backed_up_ms} />${one.verified ? ", verified" : one.backup_removed && ", on a removed node"}`;
+  return html`<${Moment} ms=${one.backed_up_ms} />${one.verified ? ", verified" : one.backup_missing ? ", deleted" : one.backup_removed && ", on a removed node"}`;
 }
 
 /** @param {{ app: App }} props */

@@ -322,6 +322,7 @@ NEEDED = {
     ("GET", "/v1/applications/{name}/revisions"): Role.VIEWER,
     ("POST", "/v1/applications/{name}/rollback"): Role.OPERATOR,
     ("DELETE", "/v1/applications/{name}"): Role.OPERATOR,
+    ("POST", "/v1/applications/{name}/restart"): Role.OPERATOR,
     ("DELETE", "/v1/applications/{name}/volumes"): Role.OPERATOR,
     ("POST", "/v1/nodes/{ref}/transfers/{name}"): Role.ADMIN,
     ("GET", "/v1/secrets"): Role.ADMIN,

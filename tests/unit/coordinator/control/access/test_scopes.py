@@ -71,6 +71,7 @@ OPEN = {
     ("GET", "/v1/applications/{name}/revisions"),
     ("POST", "/v1/applications/{name}/rollback"),
     ("DELETE", "/v1/applications/{name}"),
+    ("POST", "/v1/applications/{name}/restart"),
     ("POST", "/v1/deployments/images"),
     ("POST", "/v1/deployments/translation"),
     ("POST", "/v1/deployments/edit"),
