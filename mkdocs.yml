@@ -78,6 +78,8 @@ nav:
       - OpenAPI: openapi.json
       - Errors: docs/reference/errors.md
       - Scripting: docs/reference/scripting.md
+      - Updates of workloads: docs/reference/rollouts.md
+      - Backups, restores and moves: docs/reference/backups.md
       - Limits: docs/reference/limits.md
       - How upgrades work: docs/reference/upgrades.md
       - Changelog: CHANGELOG.md
