@@ -89,11 +89,13 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
         target.say(sentence)
     target.say(f"{summary.file} contains {manifest.name} as of {instant(manifest.made_ms // 1000)}")
     sizes = {tree.name: tree.size for tree in described.volumes}
+    running = [*await target.running()] if choice.is_copy else []
+    # The plan would take the volumes of another app for earlier data of the copy.
+    restore_choices.refuse_other_application(replace(choice.request, replace=True), running)
     request, plan = await _planned(
         target, choice, partial(restore_choices.advice, summary.file, options, sizes)
     )
-    if choice.is_copy:
-        restore_choices.refuse_other_application(request, await target.running())
+    restore_choices.refuse_other_application(request, running)
     if (others := sizes.keys() - choice.trees.keys()) and not await _runs(target, request):
         names = few(sorted({*map(short_name, others)}), 5)
         target.warn(

@@ -93,6 +93,7 @@ class Life:
         self._numbers = itertools.count(1)
         self._pending: list[Operation] = []
         self._programs: list[Program] = []
+        self._left_jobs: set[str] = set()
         self._wrong_jobs: list[str] = []
         self.story: list[str] = []
 
@@ -175,7 +176,10 @@ class Life:
                 self.states = [app._replace(data={**app.data, name: ()}) for app in self.states]
 
     def roll_back(self) -> None:
-        self._perform(Operation("rollback", ("rollback", "shop"), lambda app: [app.roll_back()]))
+        succeeds = None if self.strangers else True  # one may have the name of a service that was pruned
+        self._perform(
+            Operation("rollback", ("rollback", "shop"), lambda app: [app.roll_back()], succeeds=succeeds)
+        )
 
     def restart(self) -> None:
         self._perform(Operation("restart", ("restart", "--app", "shop")))
@@ -286,7 +290,8 @@ class Life:
         whole = [after for app in self.states for after in operation.whole(app)]
         if is_undisturbed and operation.succeeds not in {None, code == 0}:
             raise self._break(Promise.RESULT, f"{operation.name} exited with {code}")
-        is_whole = is_undisturbed or (code == 0 and len(self._pending) == 1)
+        is_sure = is_undisturbed and operation.succeeds is not None
+        is_whole = is_sure or (code == 0 and len(self._pending) == 1)
         self.states = _drop_repeats(whole if is_whole else [*whole, *self.states])
         if not is_overlapped:
             self._compare()
@@ -317,12 +322,18 @@ class Life:
         name = program.image.partition(":")[0]
         done = [image for image in program.read("data", "done") if image.startswith(f"{name}:")]
         asking = [operation for operation in self._pending if program.image in operation.jobs]
+        # A job that has left the app is a new one when it returns.
+        is_new = name in self._left_jobs or name in self._list_absent_jobs()
+        self._left_jobs.discard(name)
         if not asking:
             self._wrong_jobs.append(f"{program.image} ran, but belongs to no revision of an operation")
-        elif not self.is_surely(lambda app: not app.current or name.removesuffix("-job") in app.current):
-            return  # a job that has left the app is a new one when it returns
-        elif done and (done[-1] == program.image or not any(one.may_migrate for one in asking)):
+        elif (
+            done and not is_new and (done[-1] == program.image or not any(one.may_migrate for one in asking))
+        ):
             self._wrong_jobs.append(f"{program.image} ran on data that had {done[-1]}")
+
+    def _list_absent_jobs(self) -> set[str]:
+        return {f"{job}-job" for app in self.states for job in JOBS if app.current and job not in app.current}
 
     def check(self) -> None:
         """Wait until the cluster is calm, and compare it with the model."""
@@ -361,6 +372,7 @@ class Life:
             raise self._break(Promise.JOBS, self._wrong_jobs[0])
         self._compare_settings(running)
         self._pending.clear()
+        self._left_jobs |= self._list_absent_jobs()
         for program, volume in ((one, volume) for one in running for volume in one.folders):
             program.append(volume, f"wrote {(value := str(next(self._numbers)))}")
             self.states = [app.write(volume, value) for app in self.states]
