@@ -305,6 +305,14 @@ def restore_one_volume_of_a_renamed_service(life: Life) -> None:
 
 
 @story
+def fail_twice_without_a_service(life: Life) -> None:
+    del life.file["db"]
+    life.mishap = Mishap("overlap", 3)
+    life.deploy_bad("web", prune=True)
+    life.deploy_bad("web", prune=True)
+
+
+@story
 def keep_the_pull_schedule_while_all_services_change(life: Life) -> None:
     life.deploy(pulls=True)
     life.stop_service("db")

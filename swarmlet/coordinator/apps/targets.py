@@ -95,7 +95,7 @@ def _begin_trial(app: App, instance: Instance, good: Target, applied: Applied) -
     if not good.services or not (is_changed or applied.judged):
         return app, instance
     trials, previous, created = [*instance.trials], app.previous, {*applied.created}
-    stopped = {*applied.stopped} - instance.target.services.keys()
+    stopped = (applied.before.services.keys() - instance.target.services.keys()) & {*applied.stopped}
     services = {*compare(good, instance.target), *applied.judged}
     if trials and not trials[-1].workloads.keys().isdisjoint(compare(good, applied.before)):
         unfinished = trials.pop()

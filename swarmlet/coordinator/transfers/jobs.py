@@ -21,6 +21,7 @@ from swarmlet.model.warning_classes import WarningText
 
 #: Seconds for which a request to stop or remove an app waits for a job that cannot be cancelled.
 _FOLLOW_S: Final = 20.0
+_LOOK_S: Final = 0.05
 
 logger = logging.getLogger(__name__)
 
@@ -185,8 +186,10 @@ class Jobs:
         for job in list_in_the_way():
             if job.view.can_cancel and (cancels or job.is_stalled()):
                 self.cancel(job.view.id)
-        if running := [task for job in list_in_the_way() if (task := self._running.get(job.view.id))]:
-            await asyncio.wait(running, timeout=_FOLLOW_S)
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_FOLLOW_S):
+                while list_in_the_way():  # noqa: ASYNC110 - a job may release them long before it ends
+                    await asyncio.sleep(_LOOK_S)
 
     def extend(self, job: Job, workloads: Iterable[str]) -> None:
         """Let a restore work on the volumes of further workloads, or raise as :meth:`refuse_busy`."""

@@ -404,6 +404,32 @@ def test_every_option_works_from_a_file_a_folder_and_an_upload_and_a_restore_can
     assert not [*(world.directory / "nas/volumes/transfers").iterdir()]
 
 
+def test_a_restore_that_waits_for_its_node_goes_on_under_the_next_coordinator(
+    world: World, nas: Running, swarm: Swarm
+) -> None:
+    slow = service("nas") | {"command": ["sh", "-c", f"trap '' TERM; {KEEPER}"], "stop_grace": "3s"}
+    deploy(world, "git", db=slow)
+    back_up(world, "git")
+    world.stratoswarm_ok("restart", "db")
+    says(world, "db", "starts: nas nas.")
+    request = FolderRestoreRequest(folder="backups", replace=True)
+    (job,) = swarm.api.volumes.restore_backup("git", request).items
+    eventually(lambda: world.workload("db").get("held"), "the hold")
+    nas.process.send_signal(signal.SIGSTOP)
+    try:
+        world.wait_state("nas", "down")
+        eventually(lambda: "waiting for nas" in world.stratoswarm("problems").stdout, "the wait")
+        world.coordinator.kill()
+        world.start_coordinator()
+        assert "SWL-572" in world.stratoswarm("restart", "db").stderr
+    finally:
+        nas.process.send_signal(signal.SIGCONT)
+    assert (ended(swarm, job.id).code, ended(swarm, job.id).restored) == ("", "git")
+    eventually(lambda: node_of(world, "db") == ["nas"], "the start")
+    (starts,) = (world.directory / "nas").glob("volumes/*/db.0.data/data/starts")
+    eventually(lambda: starts.read_text() == "nas\nnas\n", "one start on the restored data")
+
+
 def test_a_restore_during_which_the_leader_changes_says_so_and_works_the_second_time(
     tmp_path: Path, folder: Path
 ) -> None:
