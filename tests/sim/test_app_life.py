@@ -313,6 +313,27 @@ def fail_twice_without_a_service(life: Life) -> None:
 
 
 @story
+def stop_and_start_while_a_bad_update_prunes_a_job(life: Life) -> None:
+    add_migration(life)
+    del life.file["migrate"]
+    life.deploy()
+    life.mishap = Mishap("overlap", 1)
+    life.deploy_bad("web", prune=True)
+    life.stop()
+    life.start()
+
+
+@story
+def move_back_the_volume_of_a_job_after_a_recovery(life: Life) -> None:
+    del life.file["db"]
+    life.change_image("migrate")
+    life.deploy(prune=True)
+    life.back_up(to_folder=True)
+    life.recover()
+    life.move()
+
+
+@story
 def keep_the_pull_schedule_while_all_services_change(life: Life) -> None:
     life.deploy(pulls=True)
     life.stop_service("db")

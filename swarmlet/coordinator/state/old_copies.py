@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import is_of_daemon, last_record
+from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.volumes import Kept, Key
 
 
@@ -22,6 +23,8 @@ def is_leftover(cluster: ClusterState, node_uid: str, key: Key) -> bool:
     if own is None or all(other.used_ms <= own.used_ms for other in copies.values()):
         return False
     record = last_record(cluster, key)
+    if record and not is_live(record) and record.created_ms < max(one.used_ms for one in copies.values()):
+        record = None  # a job that is done does not run where its data has gone
     return not is_of_daemon(cluster, key) and (record is None or record.node_uid != node_uid)
 
 

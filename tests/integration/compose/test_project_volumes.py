@@ -42,6 +42,7 @@ def test_a_named_volume_outlives_the_service_that_first_had_it(home: Home, tmp_p
 
             write(worker="data:/d")
             home.stratoswarm_ok("deploy", str(file), "--prune")
+            home.stratoswarm_ok("restart", "worker")
             assert home.stratoswarm_ok("logs", "worker").splitlines()[-1] == "app worker"
 
             write(renamed="data:/d")

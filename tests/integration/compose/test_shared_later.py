@@ -47,7 +47,9 @@ def test_the_data_is_copied_only_where_the_app_will_find_it(tmp_path: Path) -> N
         home.deploy(app())
         assert "host folders do not move" in home.stratoswarm("nodes", "drain", "right").stderr
         backup = str(tmp_path / "tv.tar")
+        home.stratoswarm_ok("stop", "--app", "tv")  # rootless Podman pauses nothing with cgroups v1
         home.stratoswarm_ok("backup", "tv", backup)
+        home.stratoswarm_ok("start", "tv", timeout_s=120)
         inside(home, "tv", "echo damaged > /config/note")
         home.stratoswarm_ok("restore", backup, "--replace", timeout_s=120)
         assert inside(home, "tv", "echo last >> /config/note") == ""

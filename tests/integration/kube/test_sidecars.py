@@ -81,7 +81,7 @@ def test_each_replica_has_its_own_sidecar_through_scaling_and_updates(cluster: K
         settled(kubectl, 2, "old", "old")
         kubectl("scale", "deploy/web", "--replicas=3")
         settled(kubectl, 3, "old", "old")
-        assert " web=2" in world.stratoswarm("scale", "web-side=2").stderr
+        assert " default/web=2" in world.stratoswarm("scale", "web-side=2").stderr
         world.stratoswarm_ok("scale", "web=2")
         kubectl("set", "env", "deploy/web", "-c", "main", "WORD=new")
         settled(kubectl, 2, "new", "old")

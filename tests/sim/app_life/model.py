@@ -71,7 +71,7 @@ class App(NamedTuple):
         kept = {
             name: part._replace(image=file[name].image, port=None)
             for name, part in self.services.items()
-            if name in opened and part.volume and part.image != file[name].image
+            if name in opened and name in file and part.volume and part.image != file[name].image
         }
         return self._replace(
             current={**self.current, **kept},
