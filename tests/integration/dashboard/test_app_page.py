@@ -151,7 +151,7 @@ def test_backups_are_scheduled_made_downloaded_and_restored(world: World, tab: T
     button(page, "Save schedule")
     save_and_deploy(page)
     expect(page.get_by_text("keeping the last 3 backups")).to_be_visible()
-    expect(page.get_by_text("Copy this change from the File tab")).to_be_visible()
+    expect(page.get_by_text("Copy this change from the File tab")).to_have_count(0)  # deploy keeps it
     button(page, "Back up now")
     expect(page.get_by_role("region", name="Backups")).to_contain_text("verified")
     with page.expect_download() as saved:
