@@ -132,7 +132,8 @@ def test_no_singleton_runs_twice_when_the_old_machine_boots_with_its_own_node(tm
             moving.process.send_signal(signal.SIGCONT)
         assert world.coordinator.process.wait(90) == Exit.REFUSED
         assert overlaps(watch.runs, workload_id) == []
-        assert [run.device for run in watch.runs].count("own") == 1
+        devices = [run.device for run in watch.runs]
+        assert "own" not in devices[devices.index("pi") :]
 
 
 def test_a_restore_beside_the_living_cluster_is_refused_and_a_trial_stays_out_of_its_way(

@@ -110,7 +110,8 @@ def restart(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         _follow(item, args, api, render)
 
     code = with_each(args.workload, restart_workload, render)
-    changes = {one.name: one for app in dict.fromkeys(args.app) for one in api.deployments.restart(app).items}
+    apps = dict.fromkeys(item.spec.app for item in applications.members(args.app, api))
+    changes = {one.name: one for app in apps for one in api.deployments.restart(app).items}
     return max(code, _follow_changes(changes, args, api, render)) if changes else code
 
 
