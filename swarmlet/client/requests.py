@@ -5,6 +5,7 @@ from __future__ import annotations
 from swarmlet.model.backups import (
     BackedUpRequest,
     BackupRequest,
+    ConfirmedRecovery,
     ExportRequest,
     FetchRequest,
     FolderRestoreRequest,
@@ -110,6 +111,7 @@ __all__ = [
     "BackupPolicy",
     "BackupRequest",
     "Condition",
+    "ConfirmedRecovery",
     "ContainerOptions",
     "CredentialRequest",
     "DashboardRequest",

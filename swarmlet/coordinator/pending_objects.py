@@ -1,6 +1,7 @@
-"""Deploys objects of Kubernetes that wait: when this coordinator takes the lead, and when a secret is set.
+"""Deploys objects of Kubernetes that wait, and removes those of an app that is stopped.
 
-``kube/`` is imported only if an object waits.
+Waiting ones are tried when this coordinator takes the lead, and when a secret is set. ``kube/`` is imported
+only if there are such objects.
 """
 
 from __future__ import annotations
@@ -70,3 +71,12 @@ async def _await_nodes(services: Services) -> None:
         if all(map(cluster.has_said_hello, expected)):
             return
         await asyncio.sleep(1)
+
+
+async def remove_of_app(context: Context, app: str) -> None:
+    """Remove the objects that could start workloads of a stopped app again; a restricted user has none."""
+    has_objects = not context.access.scope and await context.reader.read(objects.has_any, app)
+    if app and has_objects:
+        from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - most clusters never need it
+
+        await deploys.prune(context, app)

@@ -323,6 +323,7 @@ class Coordinator:
             overview=self._overview,
             stopping=asyncio.Event(),
             notes=self._all_notes,
+            remove_objects=pending_objects.remove_of_app,
             check_ports=wiring.port_checks.before_update,
             outbox=wiring.outbox,
             troubles=self._troubles,

@@ -88,6 +88,10 @@ async def _check_nothing(_workload_ids: Iterable[str]) -> set[str]:
     return set()
 
 
+async def _remove_nothing(_context: Context, _app: str) -> None:
+    pass
+
+
 @dataclass(frozen=True, slots=True)
 class Services:
     """The services that operations may use."""
@@ -140,6 +144,8 @@ class Services:
     notes: Callable[[], Awaitable[Sequence[Note]]] = no_notes
     #: Finds the open ports of workloads that are about to be updated, and returns those that listen.
     check_ports: Callable[[Iterable[str]], Awaitable[set[str]]] = _check_nothing
+    #: Removes the Kubernetes objects that could start workloads of a stopped app again.
+    remove_objects: Callable[[Context, str], Awaitable[None]] = _remove_nothing
     #: The messages that wait for receivers of notifications.
     outbox: Outbox = field(default_factory=Outbox)
     #: Returns sentences about current problems of the coordinator.

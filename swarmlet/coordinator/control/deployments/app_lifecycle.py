@@ -22,7 +22,6 @@ from swarmlet.coordinator.state.job_results import list_awaited
 from swarmlet.coordinator.state.names import has_failed, is_over, oldest_first, shown_name
 from swarmlet.coordinator.state.rendering import render
 from swarmlet.coordinator.state.safe_target import find_safe_target, is_unfinished
-from swarmlet.coordinator.store import objects
 from swarmlet.coordinator.store.work_commands import Deploy
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.apps import in_start_order
@@ -103,7 +102,7 @@ async def stop(context: Context, name: str) -> DeploymentView:
     )
     if ids:
         await context.writer.apply(replace(command, intent=f"stop:{command.app or name}"))
-    await remove_objects(context, command.app)
+    await context.services.remove_objects(context, command.app)
     stopped = (row for row in map(cluster.workloads.get, ids) if row)
     items = (
         ChangeView(name=shown_name(cluster, row.spec), change=Change.REMOVE, workload_id=row.workload_id)
@@ -150,7 +149,7 @@ async def remove(context: Context, name: str) -> DeploymentView:
     await _make_way(context, list_removed(context, name))
     rows = list_removed(context, name)
     await context.writer.apply(replace(make_removal(context, rows), key=context.key))
-    await remove_objects(context, rows[0].spec.app)
+    await context.services.remove_objects(context, rows[0].spec.app)
     newest = {row.spec.name: row.workload_id for row in rows}
     items = (
         ChangeView(name=unique, change=Change.REMOVE, workload_id=item) for unique, item in newest.items()
@@ -170,15 +169,6 @@ def make_removal(context: Context, rows: Sequence[WorkloadRecord]) -> Deploy:
     """Return the command that removes the application of all these workloads."""
     app, ids = rows[0].spec.app, tuple(row.workload_id for row in rows)
     return Deploy(at_ms=context.now_ms(), actor=context.actor, app=app, stop=ids, dropped=Dropped.REMOVED)
-
-
-async def remove_objects(context: Context, app: str) -> None:
-    """Remove the Kubernetes objects that could start workloads of a stopped application again."""
-    has_objects = not context.access.scope and await context.reader.read(objects.has_any, app)
-    if app and has_objects:
-        from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - most clusters never need it
-
-        await deploys.prune(context, app)
 
 
 async def _make_way(context: Context, rows: Sequence[WorkloadRecord]) -> None:

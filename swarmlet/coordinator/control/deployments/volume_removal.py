@@ -70,7 +70,7 @@ async def resume(context: Context, stored: Operation, job: Job) -> None:
 async def _delete_volumes(context: Context, plan: _Plan, job: Job) -> None:
     """Delete the volumes of a removed app once it has ended; wait for nodes that are away."""
     steps, cluster = context.services.transfers.steps, context.services.cluster
-    await app_lifecycle.remove_objects(context, plan.app)
+    await context.services.remove_objects(context, plan.app)
     await steps.stop([(key, number) for key in job.holds or () for number in cluster.latest(key)])
     while True:
         own = [one for one in (await volumes.listing(context)).items if plan.has(one)]
