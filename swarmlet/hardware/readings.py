@@ -6,9 +6,8 @@ their files and imports ``psutil``, which counts the rest. This module writes no
 
 from __future__ import annotations
 
-import contextlib
 import os
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple, TypeVar
 
 from swarmlet.hardware import parse_memory, parse_sensors, thermal
@@ -17,6 +16,7 @@ from swarmlet.hardware.power import read_supplies
 from swarmlet.hardware.reader import Reader
 from swarmlet.hardware.system_bus import describe_link, is_metered
 from swarmlet.model.health import Sample, Space
+from swarmlet.system.directories import count_free_bytes, measure_disks
 
 T = TypeVar("T")
 
@@ -194,20 +194,3 @@ def written() -> int | None:
         if name == "write_bytes":
             return int(value)
     return None
-
-
-def count_free_bytes(status: os.statvfs_result) -> int:
-    """Return the bytes that new files can take: none without a free inode."""
-    has_no_inodes = status.f_files and not status.f_favail  # btrfs counts none
-    return 0 if has_no_inodes else status.f_bavail * status.f_frsize
-
-
-def measure_disks(folders: Iterable[str]) -> tuple[Space, ...]:
-    """Return each disk once that holds one of ``folders``, under the first of them. Blocks."""
-    disks: dict[int, Space] = {}
-    for path in folders:
-        with contextlib.suppress(OSError):
-            status = os.statvfs(path)
-            space = Space(path, count_free_bytes(status), status.f_blocks * status.f_frsize)
-            disks.setdefault(os.stat(path).st_dev, space)  # noqa: PTH116 - a path is text in the settings
-    return tuple(disks.values())

@@ -1,13 +1,14 @@
-"""Creates directories for secrets, and checks them before a token, an invitation or a key depends on them."""
+"""Creates directories for secrets, checks them before anything depends on them, and measures their disks."""
 
 from __future__ import annotations
 
 import contextlib
 import errno
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.health import Space
 from swarmlet.system.path_access import in_its_place, missing, nearest
 from swarmlet.system.permissions import mounted, try_file
 
@@ -92,3 +93,20 @@ def _other_limit(path: str, fault: OSError) -> str:
         if disk.f_files and not disk.f_favail:
             return "the disk has run out of inodes; remove some files"
     return ""
+
+
+def count_free_bytes(status: os.statvfs_result) -> int:
+    """Return the bytes that new files can take: none without a free inode."""
+    has_no_inodes = status.f_files and not status.f_favail  # btrfs counts none
+    return 0 if has_no_inodes else status.f_bavail * status.f_frsize
+
+
+def measure_disks(folders: Iterable[str]) -> tuple[Space, ...]:
+    """Return each disk once that holds one of ``folders``, under the first of them. Blocks."""
+    disks: dict[int, Space] = {}
+    for path in folders:
+        with contextlib.suppress(OSError):
+            status = os.statvfs(path)
+            space = Space(path, count_free_bytes(status), status.f_blocks * status.f_frsize)
+            disks.setdefault(os.stat(path).st_dev, space)  # noqa: PTH116 - a path is text in the settings
+    return tuple(disks.values())

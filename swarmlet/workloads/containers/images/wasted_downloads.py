@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from swarmlet.clock import Clock
 from swarmlet.errors import SwarmletError, error
-from swarmlet.hardware.readings import measure_disks
+from swarmlet.system.directories import measure_disks
 from swarmlet.workloads.driver_protocol import NotYetError
 
 #: Bytes by which the free space of a disk must grow. Logs and temporary files change it by less.
