@@ -43,7 +43,7 @@ type UsageHistory = { from_ms: number; step_ms: number; cpu_permille: (number | 
 
 type Volume = {
   name: string; workload: string; replica: number; node: string; node_uid: string; size: number; used_ms: number; app: string;
-  service: string; lost: boolean; leftover: boolean; verified: boolean; backed_up_ms: number | null; backup_removed: boolean; backup_offline: boolean; backup_name?: string;
+  service: string; lost: boolean; leftover: boolean; verified: boolean; backed_up_ms: number | null; backup_removed: boolean; backup_missing: boolean; backup_offline: boolean; backup_name?: string;
   folder?: string;
 };
 type Backup = { name: string; app: string; made_ms: number; size: number; verified?: boolean };
