@@ -80,7 +80,7 @@ class _Plan(msgspec.Struct, frozen=True, kw_only=True):
     found: tuple[Finding, ...]
     replicas: tuple[Replica, ...]
     keeps_versions: bool
-    stamp_ms: int
+    stamp_ms: int = 0
 
 
 async def restore(context: Context, request: RestoreRequest) -> RestorePlan | TransferList:
@@ -136,9 +136,9 @@ async def _commit(checked: Restore, places: Places, guard: Callable[[], None], j
         found=found,
         replicas=tuple((row.workload_id, number) for row in checked.rows for number in row.numbers),
         keeps_versions=keeps_versions(),
-        stamp_ms=steps.clock.wall_ms(),
     )
     async with steps.holding(job, plan.replicas, _HELD):
+        plan = replace(plan, stamp_ms=steps.clock.wall_ms())  # later than each start with the earlier data
         await steps.put(steps.make_commit(job, OperationKind.RESTORE, context.actor, plan))
         items = await _Exchange(checked, plan, job).run()
     _report(context, items, job)
@@ -181,10 +181,8 @@ class _Exchange:
 
     def __init__(self, checked: Restore, plan: _Plan, job: Job) -> None:
         self._checked, self._plan, self._job = checked, plan, job
-        self._steps, self._cluster = (
-            checked.context.services.transfers.steps,
-            checked.context.services.cluster,
-        )
+        self._steps = checked.context.services.transfers.steps
+        self._cluster = self._steps.cluster
         #: The uids of the nodes on which volumes may have been replaced.
         self._changed: set[str] = set()
 
@@ -263,11 +261,9 @@ class _Exchange:
                 request.deployment, found=plan.found, idle=request.deployment.idle or plan.idle
             )
             items = await _deploy(checked, deployment, release, is_whole=not (request.only and rows))
-        return (
-            await _with_reruns(checked, checked.kept_instance or instance, items, self._job)
-            if instance
-            else items
-        )
+        if instance is None:
+            return items
+        return await _with_reruns(checked, checked.kept_instance or instance, items, self._job)
 
     def _list_held(self) -> list[WorkloadRecord]:
         rows = map(self._cluster.workloads.get, dict.fromkeys(key for key, _ in self._plan.replicas))
