@@ -7,6 +7,7 @@ No version ever runs on data that is restored in part: if the restore cannot go 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import shlex
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from functools import partial
@@ -49,12 +50,15 @@ from swarmlet.model.names import to_node_name
 from swarmlet.model.pulls import Finding
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import DeployRequest
+from swarmlet.model.volumes import NodeVolumes
 from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
-from swarmlet.model.workload import WorkloadSpec, pinned_image
+from swarmlet.model.workload import WorkloadSpec, longest_stop_s, pinned_image
 
 #: The replicas of a restore, by the uids of their nodes.
 Places = dict[str, list[Owner]]
 _HELD: Final = "its data is being restored"
+#: Seconds beyond its grace in which a replica has to end.
+_END_S: Final = 60.0
 #: Failures after which a node is asked again: it is away, or still works on an earlier request.
 _PASSING: Final = frozenset({Code.NODE_UNREACHABLE, Code.COPY_UNDER_WAY})
 
@@ -224,6 +228,19 @@ class _Exchange:
                     raise
             way_out = "if it is lost, restore again with  --to NODE"
             await self._steps.wait_for_node(self._job, node_uid, way_out)
+            await self._wait_until_unused(node_uid, owners)
+
+    async def _wait_until_unused(self, node_uid: str, owners: Sequence[Owner]) -> None:
+        """Give a node that has returned the time to end the replicas that it has run meanwhile."""
+        replicas = {(one.workload, one.replica) for one in owners}
+        grace_s = longest_stop_s((*self._plan.specs, *(row.spec for row in self._list_held())))
+        with contextlib.suppress(SwarmletError, TimeoutError):  # the exchange then says what is wrong
+            async with asyncio.timeout(grace_s + _END_S):
+                while True:
+                    answer = await self._steps.ask(node_uid, VolumesTarget(), NodeVolumes)
+                    if replicas.isdisjoint(key[:2] for key, _ in answer.used):
+                        return
+                    await asyncio.sleep(1)
 
     async def _try_install(self, node_uid: str, target: InstallTarget) -> Installed:
         try:
