@@ -141,6 +141,7 @@ def test_backups_go_to_a_lent_folder_and_a_failed_one_deletes_none(world: World,
     world.wait_state("nas", "ready")
     backup = ("volume", "backup", "shop", "--folder", "backups", "--keep", "2")
     assert "deleted" not in world.stratoswarm_ok(*backup), "damaged files do not count as backups"
+    time.sleep(1)  # a backup is named after its second
     assert "deleted shop-20200101T000000Z.tar" in world.stratoswarm_ok(*backup)
     kept = sorted(folder.iterdir())
     assert len(kept) == 2
