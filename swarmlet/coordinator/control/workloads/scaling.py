@@ -125,17 +125,23 @@ async def scale(context: Context, ref: str, replicas: int) -> WorkloadView:
 async def restart(context: Context, ref: str, replicas: int | None = None) -> WorkloadView:
     """Exchange every replica for a new one of the same kind; ``replicas`` sets their number too."""
     row = changeable(context, ref, "restarted")
-    asked = await make_restart(context, row, replicas)
+    asked = await _renew_version(context, row, row.wanted if replicas is None else replicas)
     return await exchange(context, row, asked.spec, asked.env)
 
 
-async def make_restart(context: Context, row: WorkloadRecord, replicas: int | None = None) -> Asked:
-    """Return the version by which a workload restarts, with the present values of its secrets."""
+async def make_restart(context: Context, row: WorkloadRecord) -> Asked:
+    """Return the version by which a workload restarts, or refuse that as :func:`exchange` does."""
+    asked = await _renew_version(context, row, row.wanted)
+    _refuse_exchange(context, row, asked.spec)
+    return asked
+
+
+async def _renew_version(context: Context, row: WorkloadRecord, replicas: int) -> Asked:
+    """Return a workload's version with the present values of its secrets."""
     # A user with a scope gives a workload no secret, and takes none from it.
     spec = row.spec if context.access.scope else await with_secrets(context.reader, row.spec)
-    spec = replace(spec, replicas=row.wanted if replicas is None else replicas)
-    _refuse_exchange(context, row, spec)
-    return Asked(row.workload_id, spec, context.services.cluster.version(row.workload_id).env, at_once=True)
+    env = context.services.cluster.version(row.workload_id).env
+    return Asked(row.workload_id, replace(spec, replicas=replicas), env, at_once=True)
 
 
 def _refuse_exchange(context: Context, row: WorkloadRecord, spec: WorkloadSpec) -> None:
