@@ -836,7 +836,7 @@ class Code:
     NEW_PRIVILEGES: Final = _entry(
         "SWL-553", RefusedError, Exit.REFUSED,
         "{workload} requests access to its host that has not been granted yet: {privileges}",
-        "nothing was changed", "if you trust it with the whole node, deploy it again with --privileged",
+        "nothing was changed", "if you trust it with the whole node, run the command again with --privileged",
     )
     PRIVILEGED_APP: Final = _entry(
         "SWL-554", RefusedError, Exit.REFUSED,
@@ -1036,9 +1036,9 @@ class Code:
     )
     TRANSFER_FORGOTTEN: Final = _entry(
         "SWL-582", UnreachableError, Exit.UNREACHABLE,
-        "the coordinator has restarted during {name}, which may or may not be complete",
+        "the coordinator has restarted during {name}, and has not gone on with it",
         "the app runs where its newest data is, and no volume is partly written",
-        "stratoswarm ps  and  stratoswarm volume ls  show the current state; run the same command again to finish",
+        "run the same command again if you still need it",
     )
     TRANSFER_CANCELLED: Final = _entry(
         "SWL-585", WorkError, Exit.FAILED,
@@ -1049,6 +1049,11 @@ class Code:
         "SWL-565", WorkError, Exit.FAILED,
         "{detail}",
         "apps that were not recovered wait for {node}, and never start with empty data", "{hint}",
+    )
+    COPY_INCOMPLETE: Final = _entry(
+        "SWL-567", WorkError, Exit.FAILED,
+        "{name} is done, but {detail}",
+        "everything else was copied", "check that you can do without it; backup and restore exit with 0 if you add  --partial",
     )
     OFFSITE_FAILED: Final = _entry(
         "SWL-566", WorkError, Exit.FAILED,
@@ -1081,7 +1086,7 @@ class Code:
         "SWL-586", WorkError, Exit.FAILED,
         "the target node cannot store an exact copy; the copy would lose {losses}",
         "the original is unchanged",
-        "remove those items if you do not need them, or choose another node; to move the data without them, use  stratoswarm volume backup  and then  volume restore --to NODE --replace",
+        "remove those items if you do not need them, or choose another node; to move the data without them, use  stratoswarm volume backup  and then  volume restore --to NODE --replace --partial",
     )
     IMAGE_DIFFERS: Final = _entry(
         "SWL-587", WorkError, Exit.FAILED,

@@ -78,7 +78,7 @@ _RULES: Final[dict[str, _Rule]] = {
     ),
     **dict.fromkeys(("access", "context", "every", "name", "namespace", "timezone"), (_of(str), "a string")),
     **dict.fromkeys(("app", "folder", "node", "project_name", "to"), (_of(str), "a string")),
-    **dict.fromkeys(("dry_run", "replace", "volumes"), (_of(bool, int), "True or False")),
+    **dict.fromkeys(("dry_run", "partial", "replace", "volumes"), (_of(bool, int), "True or False")),
     **dict.fromkeys(("apps", "clean", "only"), (_one_or_list_of(_of(str), _of(str)), "a list of names")),
     **dict.fromkeys(("replica", "replicas", "tail"), (_of(int), "a whole number")),
     **dict.fromkeys(("backup", "python", "source", "target"), (_is_path, "a path")),

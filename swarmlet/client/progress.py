@@ -327,6 +327,8 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
     runs += _offline(one for one in _healthy(item) if one.version == update.version)
     if update.obstacle is not None and (failing := list_failing(item)):
         runs += f" ({describe_failing(failing)})"
+    if item.held:
+        return ChangeStatus(f"{runs} and is waiting{_because(update.why or item.reason)}")
     if update.obstacle is None:
         watched = (
             " and is being tested there before the other replicas are updated"

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self, Unpack
 
@@ -199,6 +199,8 @@ class Swarm(Functions):
         name: str | None = None,
         replace: bool = False,
         dry_run: bool = False,
+        partial: bool = False,
+        privileged: bool = False,
         wait: bool = True,
     ) -> tuple[ChangeView, ...]:
         """Restore an application from a backup, and return the changes of its workloads.
@@ -215,14 +217,25 @@ class Swarm(Functions):
             name: Another name for the application.
             replace: Whether data that is there may be destroyed.
             dry_run: Whether to only check the backup and the options.
+            partial: Whether to accept that some volumes or attributes of files cannot be restored.
+            privileged: Whether the application may get the access to its node that it had in the backup.
             wait: Whether to wait until the application runs.
         """
         from swarmlet.client import restores  # noqa: PLC0415 - as above
         from swarmlet.model.backups import FolderRestoreRequest, RestoreOptions  # noqa: PLC0415 - as above
 
-        kind = partial(FolderRestoreRequest, folder=folder, node=node) if folder else RestoreOptions
+        kind = functools.partial(FolderRestoreRequest, folder=folder, node=node) if folder else RestoreOptions
         volumes, folders = ((names,) if isinstance(names, str) else tuple(names) for names in (only, clean))
-        options = kind(to=to, only=volumes, clean=folders, name=name, replace=replace, dry_run=dry_run)
+        options = kind(
+            to=to,
+            only=volumes,
+            clean=folders,
+            name=name,
+            replace=replace,
+            dry_run=dry_run,
+            partial=partial,
+            privileged=privileged,
+        )
         changes = restores.restore(self.api, os.fspath(backup), options, self._reporter).changes
         self._until_running(changes if wait else ())
         return changes
@@ -264,7 +277,7 @@ class Swarm(Functions):
 
     def _events_after(self, sequence: int) -> Iterator[EventView]:
         while True:
-            fetch = partial(self.api.cluster.events, after=sequence, limit=_EVENTS_AT_ONCE)
+            fetch = functools.partial(self.api.cluster.events, after=sequence, limit=_EVENTS_AT_ONCE)
             events = riding(fetch, self._reporter.say)().items
             yield from events
             if events:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from typing import Final
 
 import msgspec
 
@@ -18,12 +17,8 @@ from swarmlet.coordinator.store import objects
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.work_commands import SetSecret
-from swarmlet.model.membership import NodeState
 
 logger = logging.getLogger("swarmlet.coordinator.api.pending_objects")
-
-#: Most seconds that a start waits for nodes to connect again.
-_RETURN_S: Final = 30
 
 
 class _Waits(msgspec.Struct):
@@ -59,18 +54,10 @@ async def _resume(services: Services) -> None:
     if namespaces:
         from swarmlet.coordinator.kube.writes import delayed_start  # noqa: PLC0415 - most clusters never need it
 
-        await _await_nodes(services)
+        await (
+            services.transfers.await_nodes()
+        )  # one that has not said what it can run would refuse a workload
         await delayed_start.resume(Context.of_coordinator(services, Role.ADMIN), namespaces)
-
-
-async def _await_nodes(services: Services) -> None:
-    """Wait for the nodes that have not said yet what they can run, which would refuse a workload."""
-    cluster = services.cluster
-    for _ in range(_RETURN_S):
-        expected = (uid for uid, node in cluster.nodes.items() if node.state is NodeState.SUSPECT)
-        if all(map(cluster.has_said_hello, expected)):
-            return
-        await asyncio.sleep(1)
 
 
 async def remove_of_app(context: Context, app: str) -> None:

@@ -21,7 +21,7 @@ from swarmlet.manifests.variables import raw_variables
 from swarmlet.model.names import few
 from swarmlet.model.pasted_file import FaultView, PastedFile, TranslationView
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
+from swarmlet.model.warning_classes import Harmless, WarningText
 
 _MOST_FAULTS: Final = 50
 _NO_NAME: Final = "the app needs a name: enter one, or add  name:  at the top of the file"
@@ -53,12 +53,13 @@ def translate(pasted: PastedFile, facts: Facts) -> TranslationView:
     )
     if not faults and bundle.requests[0].app == _UNNAMED:
         faults.append(Fault(1, "", _NO_NAME))
+    if compose and not faults:
+        faults += _list_clashes(compose, bundle.requests[0], facts)
     warnings = _with_lines(bundle.warnings)
     if "env_file" in compose and not pasted.variables:
         warnings.append(
             Harmless.ADVICE.note("--env-file is ignored: paste the lines of that file under Variables")
         )
-    warnings += _beside_others(compose, bundle.requests[0], facts) if compose and bundle.requests else ()
     if folder.mounted:
         warnings.append(
             Harmless.AS_ORIGINAL.note(
@@ -97,20 +98,25 @@ def _with_lines(warnings: Iterable[WarningText]) -> list[WarningText]:
     return [WarningText(warning.replace("line:", "line ", 1)) for warning in warnings]
 
 
-def _beside_others(compose: str, request: DeployRequest, facts: Facts) -> Iterator[WarningText]:
-    """Yield where a ``docker run`` meets what is deployed otherwise than it would under Docker."""
+def _list_clashes(compose: str, request: DeployRequest, facts: Facts) -> Iterator[Fault]:
+    """Yield where a ``docker run`` would get other data than under Docker."""
     specs = [item.spec for item in facts.all_workloads]
     if "container_name" not in compose and any(spec.app == request.app for spec in specs):
-        yield Tolerated.OTHER_VOLUME.note(
-            f"this replaces the existing app {request.app}, and reuses its data. To run a second app, add"
-            "  --name NAME"
+        yield Fault(
+            1,
+            "",
+            f"the app {request.app} exists already. To replace it and keep its data, add  --name"
+            f" {request.app}  to the command. To run a second app, add another name",
         )
-    taken = {volume.name for spec in specs if spec.app != request.app for volume in spec.volumes}
+    own = {volume.name for spec in specs if spec.app == request.app for volume in spec.volumes}
+    taken = {volume.name for spec in specs for volume in spec.volumes} - own
     if names := sorted(taken.intersection(request.app_volumes or ())):
-        yield Tolerated.OTHER_VOLUME.note(
-            f"this app does not share {few(names, 5)} with other apps, because each app has separate "
-            "volumes. To share files, mount the same host folder in both apps, or put both services into "
-            "one Compose file"
+        yield Fault(
+            1,
+            "",
+            f"this app would not share {few(names, 5)} with other apps, because each app has separate"
+            " volumes. To start empty, give the volume another name. To share files, mount the same host"
+            " folder in both apps, or put both services into one Compose file",
         )
 
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import enum
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Annotated, Final
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from swarmlet.errors import Code, error
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.backup_layout import NO_ORIGIN, Origin
 from swarmlet.model.deployment_view import ChangeView
 from swarmlet.model.names import few
@@ -34,7 +34,7 @@ _Folders = Annotated[
 class BackupPlan(View, frozen=True, kw_only=True):
     """The backup of the application ``name``: who sends its parts, and the time that it is named after.
 
-    ``warnings`` say what it will lack. ``backed_up`` has the volumes that had a backup before.
+    ``gaps`` say what it will lack. ``backed_up`` has the volumes that had a backup before.
     ``images`` has the image of each workload that writes data. If it ``is_partial``, it lacks what a backup
     command writes, and no earlier backup is deleted for it.
     """
@@ -47,6 +47,12 @@ class BackupPlan(View, frozen=True, kw_only=True):
     images: dict[str, str] = msgspec.field(default_factory=dict)
     origin: Origin = NO_ORIGIN
     is_partial: bool = False
+    gaps: tuple[str, ...] = ()
+
+
+def describe_gaps(name: str, gaps: Iterable[str]) -> SwarmletError:
+    """Return the failure of a backup or restore that lacks something which its user has not accepted."""
+    return error(Code.COPY_INCOMPLETE, name=name, detail="; ".join(gaps))
 
 
 def refuse_updated(before: Mapping[str, str], after: Mapping[str, str]) -> None:
@@ -75,12 +81,14 @@ class BackedUpRequest(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
 class BackupRequest(msgspec.Struct, frozen=True, kw_only=True):
     """``POST /v1/backups/{ref}``: write a backup into a ``folder`` that a node lends.
 
-    ``node`` is needed where several lend it. With ``keep``, only so many backups stay there.
+    ``node`` is needed where several lend it. With ``keep``, only so many backups stay there. One that lacks
+    some of the app's data is written, but counts as failed unless it may be ``partial``.
     """
 
     folder: Annotated[Called, limits(flag="--folder")]
     node: Annotated[Name, limits(flag="--node")] = ""
     keep: Annotated[int, limits(ge=0, le=1000, flag="--keep")] = 0
+    partial: Annotated[bool, limits(flag="--partial")] | UnsetType = UNSET
 
 
 class FetchRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -100,6 +108,8 @@ class RestoreOptions(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
         clean: The host folders in which files that the backup lacks are deleted.
         name: Another name for the application.
         dry_run: Whether to only check the backup, and say what would go where.
+        partial: Whether it counts as a success if something cannot be restored.
+        privileged: Whether the app may get access to its host that it does not have now.
     """
 
     to: Annotated[Name, limits(flag="--to")] = ""
@@ -110,6 +120,8 @@ class RestoreOptions(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     clean: _Folders = ()
     name: Annotated[str | None, limits(max_length=255, flag="--as")] = None
     dry_run: Annotated[bool, limits(flag="--dry-run")] = False
+    partial: Annotated[bool, limits(flag="--partial")] = False
+    privileged: Annotated[bool, limits(flag="--privileged")] = False
 
 
 class FolderRestoreRequest(RestoreOptions, frozen=True, kw_only=True):
@@ -210,7 +222,7 @@ class RestoreRequest(msgspec.Struct, frozen=True, kw_only=True):
     unless ``replace``. With ``only``, the other volumes stay, and so does the version that is deployed.
     ``identities`` tells of the workloads that ran by a tag alone which image that was. ``made_ms`` is the
     time of the backup. ``done`` has the jobs that had succeeded on its data, each with a digest of what it
-    did; without it all tasks count as done. ``clean`` is as in ``RestoreOptions``.
+    did; without it all tasks count as done. ``clean`` and ``partial`` are as in ``RestoreOptions``.
     """
 
     deployment: DeployRequest
@@ -220,6 +232,7 @@ class RestoreRequest(msgspec.Struct, frozen=True, kw_only=True):
     replace: Annotated[bool, limits(flag="--replace")] = False
     only: Annotated[bool, limits(flag="--only")] = False
     clean: _Folders | UnsetType = UNSET
+    partial: Annotated[bool, limits(flag="--partial")] | UnsetType = UNSET
     identities: (
         Annotated[dict[Name, Annotated[str, limits(max_length=127)]], limits(max_length=4096)] | UnsetType
     ) = UNSET
@@ -243,13 +256,13 @@ class RestorePlan(View, frozen=True, kw_only=True):
 
 
 class TransferView(msgspec.Struct, frozen=True, kw_only=True):
-    """A backup, restore, move or removal. It outlasts its coordinator once it has begun to change data.
+    """A backup, restore, move or removal. It outlasts its client and its coordinator.
 
     ``stage`` says what happens now, or what came of it. A failure has a ``code`` of the catalogue and its
-    ``fields``. ``changes`` are those that a restore deployed; ``warnings`` say what a copy lacks, and
+    ``fields``. ``changes`` are those that a restore deployed; ``gaps`` say what a copy lacks unasked, and
     ``notes`` what a restore has decided. The stage has copied or read ``done`` of ``size`` bytes.
     ``recovery`` has the applications of a lost node, and ``restored`` the name that a restore has deployed.
-    ``workloads`` are those whose volumes it copies.
+    ``workloads`` are those whose volumes it copies, and ``nodes`` those that a dry run has chosen.
     """
 
     id: str
@@ -267,6 +280,8 @@ class TransferView(msgspec.Struct, frozen=True, kw_only=True):
     restored: str = ""
     recovery: tuple[RecoveryView, ...] = ()
     workloads: tuple[str, ...] = ()
+    nodes: tuple[str, ...] = ()
+    gaps: tuple[str, ...] = ()
 
 
 class TransferList(View, frozen=True, kw_only=True):

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from swarmlet.model.names import few
-from swarmlet.model.workload import WorkloadFields, host_access
+from swarmlet.model.workload import WorkloadFields, WorkloadSpec, host_access
 
 
 def sources_of(workloads: Iterable[WorkloadFields]) -> list[str]:
@@ -24,11 +24,26 @@ def why_not_copied(workloads: Iterable[WorkloadFields]) -> str:
     )
 
 
-def why_not_backed_up(workloads: Iterable[WorkloadFields]) -> str:
-    """Return a warning that backups lack the foreign volumes that workloads write to; empty without any."""
-    foreign = (one for host in filter(None, map(host_access, workloads)) for one in host.volumes)
-    paths = few(sorted({one.title for one in foreign if not one.read_only}), 5)
-    return paths and (
-        f"data that the app writes to {paths} is not in its backups. Back up and restore external volumes"
-        " and network shares with another tool"
+def list_foreign_data(workloads: Sequence[WorkloadSpec]) -> list[str]:
+    """Return the external volumes, network shares and folders in place that workloads write to.
+
+    Backups cannot have them. Those that the backup settings exclude are left out here.
+    """
+    volumes = ((spec.app, one) for spec in workloads if (host := host_access(spec)) for one in host.volumes)
+    # The engine has a share under the names of its app and of its entry in the file.
+    names = {
+        one.name.removeprefix(f"{app}_" if one.type else "") for app, one in volumes if not one.read_only
+    }
+    folders = (one for workload in workloads for one in workload.folders or ())
+    names |= {one.source for one in folders if one.source and not one.read_only}
+    excluded = {entry.rstrip("/") for one in workloads if one.backup for entry in one.backup.exclude}
+    return sorted(names - excluded)
+
+
+def describe_foreign_data(names: Sequence[str]) -> str:
+    """Return that a backup lacks some of :func:`list_foreign_data`, and how to accept that for good."""
+    return (
+        f"it lacks what the app writes to {few(names, 5)}: external volumes, network shares and folders that"
+        f" are mounted in place need another backup tool. To accept that, add  exclude: [{', '.join(names)}] "
+        " to  x-backup"
     )

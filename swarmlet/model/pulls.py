@@ -26,6 +26,8 @@ class Pulled(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         every: The times at which the cluster asks by itself, as cron has them.
         timezone: The time zone of these times.
         steps: The digests of the other images that its steps name, by their names.
+        late_steps: Likewise, if its version got them while it ran.
+        steps_since_ms: As ``since_ms``, for those.
     """
 
     digest: str = ""
@@ -36,6 +38,13 @@ class Pulled(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     every: str = ""
     timezone: str = "UTC"
     steps: dict[str, str] = {}
+    late_steps: dict[str, str] = {}
+    steps_since_ms: int = 0
+
+    @property
+    def all_steps(self) -> dict[str, str]:
+        """The digests by which new assignments name the images of steps."""
+        return self.late_steps | self.steps
 
     def name_for(self, image: str) -> str:
         """Return the name of the image with this digest in the repository of ``image``."""

@@ -108,16 +108,10 @@ def as_copy(
     only reads shared folders; for those among the ``trees`` of its backup it gets volumes. ``images`` has its
     own names for pushed images.
     """
-    request = replace_folders(request, trees)
+    request = rename_images(replace_folders(request, trees), images)
     workloads = tuple(
         replace(
             workload,
-            image=workload.image and images.get(workload.image, workload.image),
-            before=workload.before
-            and tuple(
-                replace(step, image=step.image and images.get(step.image, step.image))
-                for step in workload.before
-            ),
             folders=workload.folders
             and tuple(replace(folder, read_only=True) for folder in workload.folders),
             backup=BackupPolicy(workload.backup.command)
@@ -131,6 +125,19 @@ def as_copy(
         for workload in request.workloads
     )
     return _renamed(replace(request, workloads=workloads, every=request.every and ""), name)
+
+
+def rename_images(request: DeployRequest, names: Mapping[str, str]) -> DeployRequest:
+    """Return a request in which some images of workloads and of their steps have other names."""
+
+    def rename(workload: SubmitRequest) -> SubmitRequest:
+        steps = (
+            replace(one, image=one.image and names.get(one.image, one.image)) for one in workload.before or ()
+        )
+        image = workload.image and names.get(workload.image, workload.image)
+        return replace(workload, image=image, before=workload.before and tuple(steps))
+
+    return replace(request, workloads=tuple(map(rename, request.workloads)))
 
 
 def replace_folders(request: DeployRequest, trees: Iterable[str]) -> DeployRequest:

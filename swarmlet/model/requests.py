@@ -216,6 +216,9 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     An app with a backup folder is backed up before a job or a new image touches its data, unless
     ``no_backup``.
+
+    ``confirmed`` has the node that a dry run has shown for each new workload. It starts there, or the request
+    is refused.
     """
 
     workloads: Annotated[tuple[SubmitRequest, ...], limits(max_length=MOST_WORKLOADS)]
@@ -244,6 +247,7 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     source: AppSource | UnsetType = UNSET
     named_by_folder: bool | UnsetType = UNSET
     no_backup: Annotated[bool, limits(flag="--no-backup")] | UnsetType = UNSET
+    confirmed: Annotated[dict[Name, Name], limits(max_length=MOST_WORKLOADS)] | UnsetType = UNSET
 
 
 class ScaleRequest(msgspec.Struct, frozen=True, kw_only=True):

@@ -758,7 +758,7 @@ class BackupPolicy(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         keep: How many archives stay.
         before_deploy: Whether a backup is made before a job or a new image touches the data.
         include: Host folders that the backups have, whatever their size and their other users.
-        exclude: Host folders that they leave out.
+        exclude: Host folders and external volumes that they leave out.
     """
 
     command: Annotated[tuple[Text, ...], limits(max_length=256)] = ()

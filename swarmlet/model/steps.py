@@ -112,7 +112,7 @@ def step_images(spec: WorkloadSpec) -> dict[str, WorkloadSpec]:
             spec,
             image=step.image,
             pushed=step.pushed,
-            pulled=Pulled(pulled.steps.get(step.image, ""), checked_ms=pulled.checked_ms),
+            pulled=Pulled(pulled.all_steps.get(step.image, ""), checked_ms=pulled.checked_ms),
         )
         for step in steps_of(spec)
         if step.image and step.image != spec.image

@@ -470,7 +470,8 @@ class WorkloadView(View, frozen=True, kw_only=True):
     condition: str = ""
     listens: bool | None = None
     dropped: str | UnsetType = UNSET  # ``pruned`` or ``removed``: it is no longer a part of its app
-    held: bool | UnsetType = UNSET  # it is stopped while its data is moved or restored; lists lack it
+    # It waits while its data is moved or restored, or while its node looks for a new leader; lists lack it.
+    held: bool | UnsetType = UNSET
     unplaced: int = 0  # nodes that should have a replica of this daemon, and that ``wanted`` does not count
 
 

@@ -46,6 +46,7 @@ class Chosen(enum.Enum):
     SPREAD = "x-together: false"
     SOME_VOLUMES = "--only"
     ONE_NODE = "--to"
+    PARTIAL = "--partial"
 
     def note(self, text: str, *, is_chosen: bool) -> WarningText:
         """Return a warning of this row.
@@ -62,10 +63,6 @@ class Chosen(enum.Enum):
 class Tolerated(Unasked):
     """The known exceptions: other data, access or results that still end with exit code 0. Add none."""
 
-    HOST_FOLDERS = "external volumes and folders that are mounted in place are not backed up or moved"
-    OTHER_VOLUME = "a mount has other files than its path suggests, and those stay where they are"
-    PARTIAL_BACKUP = "a backup lacks something, or a schedule makes none"
-    INEXACT_RESTORE = "a restore or copy lacks something, or changes more than the app's volumes"
     OTHER_IMAGE = "a workload runs another image than its name means"
     PYTHON_PACKAGES = "nodes get other packages or files than the client has"
     PYTHON_STATE = "a function sees other state on a node than in the client"

@@ -22,7 +22,7 @@ from swarmlet.model.names import few
 from swarmlet.model.redeploy_request import differences_of_copy, replace_folders, unpublished
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.sizes import amount
-from swarmlet.model.warning_classes import Chosen, Harmless, Tolerated, WarningText
+from swarmlet.model.warning_classes import Chosen, Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.tokens.durations import instant
 from swarmlet.transfer import restore_choices
@@ -82,15 +82,19 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
     manifest, described = summary.manifest, read_description(summary)
     if warning := why_not_copied(described.deployment.workloads):
         described = described._replace(deployment=target.in_place(described.deployment))
-        target.warn(Tolerated.HOST_FOLDERS.note(warning))
+        target.warn(Harmless.AS_WRITTEN.note(warning))
     choice = restore_choices.choose(manifest, described, options)
     original = replace_folders(described.deployment, (tree.name for tree in described.volumes))
     for sentence in differences_of_copy(original) if choice.is_copy else ():
         target.say(sentence)
     target.say(f"{summary.file} contains {manifest.name} as of {instant(manifest.made_ms // 1000)}")
     sizes = {tree.name: tree.size for tree in described.volumes}
-    running = [*await target.running()] if choice.is_copy else []
+    running = [*await target.running()] if choice.is_copy or choice.images else []
+    present = await target.images() if choice.images else {}
+    if not (choice.is_copy or options.only):
+        choice = restore_choices.spare_shared_images(choice, present, running)
     # The plan would take the volumes of another app for earlier data of the copy.
+    running = running if choice.is_copy else []
     restore_choices.refuse_other_application(replace(choice.request, replace=True), running)
     request, plan = await _planned(
         target, choice, partial(restore_choices.advice, summary.file, options, sizes)
@@ -114,7 +118,7 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
             )
         )
     on_nodes = _announce(target, plan, choice, sizes, "would restore" if options.dry_run else "restoring")
-    images = await _images_to_name(target, choice.images, keeps_present=request.only)
+    images = _list_images_to_name(target, choice.images, present, keeps_present=request.only)
     restored = Restored(options.name or manifest.name, tuple(sorted(on_nodes)))
     if not options.dry_run:
         for digest, size in summary.uploads.items():
@@ -174,8 +178,9 @@ def _announce(
         else:
             missing = name.split("/")[2].removeprefix(ON_NODE)
             target.warn(
-                Tolerated.INEXACT_RESTORE.note(
-                    f"{short_name(name)} is skipped: this cluster has no node {missing}"
+                Chosen.PARTIAL.note(
+                    f"{short_name(name)} cannot be restored, because this cluster has no node {missing}",
+                    is_chosen=bool(choice.request.partial),
                 )
             )
     for note in plan.notes:
@@ -185,11 +190,10 @@ def _announce(
     return on_nodes
 
 
-async def _images_to_name(
-    target: Target, images: Mapping[str, str], *, keeps_present: bool
+def _list_images_to_name(
+    target: Target, images: Mapping[str, str], present: Mapping[str, str], *, keeps_present: bool
 ) -> dict[str, str]:
     """Return the pushed images of a backup that get their names; warn of each name that means another now."""
-    present = await target.images() if images else {}
     named = {
         name: digest
         for name, digest in images.items()
@@ -198,8 +202,8 @@ async def _images_to_name(
     for name, digest in named.items():
         if present.get(oci.short_name(name), digest) != digest:
             target.warn(
-                Tolerated.INEXACT_RESTORE.note(
-                    f"{name} will point to the image from the backup, for the whole cluster;"
+                Harmless.AS_WRITTEN.note(
+                    f"{name} will point to the image from the backup;"
                     f" to get a newer image back, run:  stratoswarm image push {name}"
                 )
             )

@@ -7,12 +7,15 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
+from msgspec.structs import replace
 
 from swarmlet.errors import usage_error
 from swarmlet.model.backup_layout import ON_NODE
 from swarmlet.model.backups import FolderRestoreRequest, RestoreOptions, RestoreRequest
 from swarmlet.model.names import few, is_node_name, to_node_name
-from swarmlet.model.redeploy_request import as_copy, image_of_copy
+from swarmlet.model.oci import short_name as short_image
+from swarmlet.model.redeploy_request import as_copy, image_of_copy, rename_images
+from swarmlet.model.steps import all_images
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.transfer.archive import Manifest
 from swarmlet.transfer.backup_description import Description
@@ -71,17 +74,37 @@ def choose(manifest: Manifest, described: Description, options: RestoreOptions) 
     only_workload = "" if deployment.app else name
     trees = {tree.name: _tree_of(tree.name, only_workload) for tree in volumes if tree.name in chosen}
     request = RestoreRequest(
-        deployment=deployment,
+        deployment=replace(deployment, privileged=options.privileged or UNSET),
         trees=tuple(trees.values()),
         node=options.to,
         replace=options.replace,
         only=bool(options.only),
         clean=options.clean or UNSET,
+        partial=options.partial or UNSET,
         identities={only_workload or one: identity for one, identity in identities.items()} or UNSET,
         done=UNSET if done is None else done,
         made_ms=UNSET if name else manifest.made_ms,
     )
     return Choice(request, trees, images, bool(name), tuple(sorted({*map(short_name, spared)})))
+
+
+def spare_shared_images(
+    choice: Choice, present: Mapping[str, str], running: Iterable[WorkloadSpec]
+) -> Choice:
+    """Give an app its own names for the images of its backup whose names other workloads use for others."""
+    deployment = choice.request.deployment
+    app = deployment.app or deployment.workloads[0].name
+    others = (spec for spec in running if (spec.app or spec.name) != app)
+    used = {short_image(image.image) for spec in others for image in all_images(spec) if image.image}
+    own = {
+        name: image_of_copy(name, to_node_name(app) or "restored")
+        for name, digest in choice.images.items()
+        if short_image(name) in used and present.get(short_image(name), digest) != digest
+    }
+    return choice._replace(
+        request=replace(choice.request, deployment=rename_images(deployment, own)),
+        images={own.get(name, name): digest for name, digest in choice.images.items()},
+    )
 
 
 def _of_other_nodes(chosen: set[str], options: RestoreOptions) -> set[str]:

@@ -20,10 +20,6 @@ SOURCE = Path(__file__).parents[2] / "swarmlet"
 TEXTS = {str(path.relative_to(SOURCE)): path.read_text() for path in SOURCE.rglob("*.py")}
 #: How many places in the code give each known exception. Lower a number when you fix one; never raise it.
 KNOWN_EXCEPTIONS = {
-    "HOST_FOLDERS": 4,
-    "OTHER_VOLUME": 8,
-    "PARTIAL_BACKUP": 5,
-    "INEXACT_RESTORE": 7,
     "OTHER_IMAGE": 2,
     "PYTHON_PACKAGES": 10,
     "PYTHON_STATE": 3,

@@ -343,6 +343,15 @@ def keep_the_pull_schedule_while_all_services_change(life: Life) -> None:
     life.start()
 
 
+@story
+def return_to_a_restored_migration_after_a_bad_one(life: Life) -> None:
+    add_migration(life)
+    life.back_up()
+    life.restore(life.backups[0])
+    life.deploy_bad("migrate")
+    life.deploy()
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:

@@ -133,6 +133,18 @@ def test_a_failed_migration_is_one_error_one_problem_and_one_notification() -> N
         assert home.list_titles(120)[1:] == ["Resolved: The update of notes failed"]
 
 
+def test_a_failed_new_service_is_a_problem_until_the_next_deployment() -> None:
+    with open_home() as home:
+        home.deploy()
+        assert home.deploy(search="1bad").code == 1
+        (problem,) = home.list_problems()
+        assert problem["detail"].startswith("search failed: ")
+        assert problem["next_step"] == "see its logs:  stratoswarm logs notes/search"
+        assert home.list_titles(600) == ["The update of notes/search failed"]
+        assert home.deploy().code == 0
+        assert home.list_problems() == []
+
+
 def test_the_library_raises_the_error_that_the_command_prints() -> None:
     with open_home() as home:
         home.deploy()

@@ -1,4 +1,4 @@
-"""A restore, a move or a removal ends whole or changes nothing, whatever dies at whichever step."""
+"""An operation on the data of an app ends whole, whatever dies at whichever step."""
 
 from __future__ import annotations
 
@@ -8,8 +8,11 @@ import itertools
 import pytest
 
 from swarmlet.cli.admin import node_recover
+from swarmlet.coordinator.apps.runner import Job
+from swarmlet.coordinator.control.context import LockCheckingWriter
 from swarmlet.coordinator.store.commands import MarkRestored
-from swarmlet.errors import Exit
+from swarmlet.coordinator.store.work_commands import ChangeObjects, StopWorkload
+from swarmlet.errors import Exit, SwarmletError
 from swarmlet.link.stream_targets import InstallTarget
 from swarmlet.model.membership import Availability
 from swarmlet.model.requests import AvailabilityRequest
@@ -34,8 +37,9 @@ def list_images(life: Life) -> list[str]:
 
 
 def list_results(life: Life) -> list[str]:
-    """Return the code of each stored operation that has ended; that of a success is empty."""
-    return [one.view.code for one in life.world.read_store().operations if one.view.ended]
+    """Return the code of each stored change that has ended; that of a success is empty."""
+    views = (one.read_view() for one in life.world.read_store().operations)
+    return [view.code for view in views if view.ended and not view.name.startswith("the backup")]
 
 
 OPERATIONS = {
@@ -43,26 +47,81 @@ OPERATIONS = {
     "restore-elsewhere": lambda life: life.restore(life.in_folder, elsewhere=True),
     "restore-only": lambda life: life.restore_data(life.in_folder),
     "migrate": Life.move,
+    "backup": lambda life: life.back_up(to_folder=True),
     "rm": lambda life: life.remove(with_volumes=True),
 }
 
 
 @pytest.mark.parametrize("name", OPERATIONS)
-def test_a_new_leader_completes_what_was_committed_at_any_step(name) -> None:
+def test_a_new_leader_completes_an_operation_from_any_step(name) -> None:
     with begin_life() as life:
         for step in itertools.count(1):
             life.file.pop("migrate", None)
             deploy_twice(life)
-            known = {one.view.id for one in life.world.read_store().operations}
+            known = life.world.read_store().operations
             life.mishap, deaths = Mishap("leader", step), life.world.deaths
             OPERATIONS[name](life)
-            stored = [one for one in life.world.read_store().operations if one.view.id not in known]
-            assert [(one.view.ended, one.view.code, one.plan) for one in stored] in ([], [(True, "", b"")])
-            # A client may see the app wait for a node that has not found the new leader yet.
-            assert (life.last_code in {Exit.DONE, Exit.NO_NODE_FITS}) is bool(stored), life.story[-1]
+            (stored,) = (one for one in life.world.read_store().operations if one not in known)
+            assert (stored.read_view().ended, stored.read_view().code, stored.plan) == (True, "", b"")
+            assert life.last_code == 0, life.story[-1]
             if life.world.deaths == deaths:
                 break
-        assert step > 4
+        assert step > 3
+
+
+def kill_leader_at(monkeypatch, life: Life, stage: str) -> None:
+    """Kill the leader once, when an operation reports a stage."""
+    report = Job.report
+
+    def report_and_die(job: Job, text: str) -> None:
+        report(job, text)
+        if text.startswith(stage):
+            monkeypatch.setattr(Job, "report", report)
+            life.world.kill_leader()
+
+    monkeypatch.setattr(Job, "report", report_and_die)
+
+
+def test_a_restore_does_not_replace_what_was_written_during_a_long_outage(monkeypatch) -> None:
+    with begin_life() as life:
+        deploy_twice(life)
+        life.world.leader_away_s = 1000
+        kill_leader_at(monkeypatch, life, "copying the data")
+        assert life.world.run(*RESTORE).code == Exit.UNREACHABLE
+        life.world.sleep(1000)
+        life.check()
+        assert list_results(life) == ["SWL-582"]
+
+
+def test_a_deployment_that_backs_up_first_outlasts_its_leader(monkeypatch) -> None:
+    with begin_life() as life:
+        life.backup_folder = "backups"
+        life.deploy()
+        life.change_image("db")
+        kill_leader_at(monkeypatch, life, "copying the data")
+        life.deploy()
+        assert (life.world.deaths, list_images(life), list_results(life)) == (1, ["db:2", "web:0"], [""])
+        assert len([*life.world.folder.glob("**/shop-*.tar")]) == 1
+
+
+@pytest.mark.parametrize("stage", ["looking for backups", "copying the data", "writing the volumes"])
+def test_a_recovery_brings_back_all_apps_through_a_change_of_the_leader(monkeypatch, stage) -> None:
+    with begin_life() as life:
+        world = life.world
+        life.write_file(life.file)
+        world.run_well("nodes", "cordon", "b")
+        (world.folder / "blog.yaml").write_text(
+            "services: {db: {image: 'blog:0', volumes: [d:/d]}}\nvolumes: {d: }"
+        )
+        for app, file in (("shop", "compose.yaml"), ("blog", "blog.yaml")):
+            world.run_well("deploy", file, "-p", app, "--no-adopt")
+            world.run_well("backup", app, "--folder", "backups")
+        world.run_well("nodes", "uncordon", "b")
+        world.wait_for(world.nodes["a"].cut_power())
+        world.sleep(120)
+        monkeypatch.setattr(node_recover, "agree", lambda *_: kill_leader_at(monkeypatch, life, stage))
+        world.run_well("nodes", "recover", "a")
+        assert (world.deaths, list_images(life)) == (1, ["blog:0", "db:0", "web:0"])
 
 
 @contextlib.contextmanager
@@ -117,6 +176,16 @@ def test_nothing_changes_an_app_while_a_restore_holds_it(words) -> None:
         )
 
 
+def test_no_change_of_kubernetes_objects_passes_the_lock() -> None:
+    with stall_restore() as life:
+        services = life.world._wiring  # it has the cluster, the transfers and the writer
+        row = next(row for row in services.cluster.workloads.values() if not row.stopping)
+        stop = StopWorkload(at_ms=life.world.clock.wall_ms(), actor="kubectl", workload_id=row.workload_id)
+        command = ChangeObjects(at_ms=stop.at_ms, actor=stop.actor, name="pod/web", steps=(stop,))
+        with pytest.raises(SwarmletError, match="the restore of shop is in progress"):
+            life.world.wait_for(LockCheckingWriter(services, "").apply(command))
+
+
 def test_a_waiting_restore_is_a_problem_and_stop_ends_it_before_any_version_runs() -> None:
     with stall_restore() as life:
         assert "restore again with  --to NODE" in life.world.run("problems", "-o", "wide").output
@@ -131,7 +200,7 @@ def test_a_waiting_restore_is_a_problem_and_stop_ends_it_before_any_version_runs
 def test_a_restore_on_another_node_takes_the_place_of_a_waiting_one(words) -> None:
     with stall_restore() as life:
         life.world.run_well(*words)
-        assert list_results(life)[0] == "SWL-585"
+        assert list_results(life)[-2:] == ["SWL-585", ""]
         assert {(one.node, one.image) for one in life.world.list_running()} == {("b", "db:0"), ("b", "web:0")}
 
 
@@ -190,8 +259,8 @@ def test_a_deleted_backup_is_a_problem_until_the_next_one() -> None:
 
 def test_a_cluster_backup_brings_back_no_unfinished_operation() -> None:
     with stall_restore() as life:
-        assert [bool(one.plan) for one in life.world.read_store().operations] == [True]
+        assert [bool(one.plan) for one in life.world.read_store().operations] == [False, True]
         life.world.apply(
             MarkRestored(at_ms=life.world.clock.wall_ms(), actor="sim", number=1, keep_access=True)
         )
-        assert life.world.read_store().operations == ()
+        assert [bool(one.plan) for one in life.world.read_store().operations] == [False]

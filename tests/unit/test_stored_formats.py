@@ -16,6 +16,7 @@ import pytest
 from swarmlet.agent.voting.log import VOTES, Log
 from swarmlet.client.recovery_sheet import keys_in
 from swarmlet.clock import SystemClock
+from swarmlet.coordinator.apps.operations import OperationKind, Plan
 from swarmlet.coordinator.authority import api_authority
 from swarmlet.coordinator.authority.api_authority import ApiAuthority
 from swarmlet.coordinator.authority.keys import Keys
@@ -23,6 +24,8 @@ from swarmlet.coordinator.authority.restores import read_restores
 from swarmlet.coordinator.backups.restore import restore_backup
 from swarmlet.coordinator.control.deployments import editing
 from swarmlet.coordinator.control.deployments.file_marks import mark_of
+from swarmlet.coordinator.control.operations import find_module
+from swarmlet.coordinator.control.restores import exchange
 from swarmlet.coordinator.group.group_store import open_group
 from swarmlet.coordinator.host import api_address
 from swarmlet.coordinator.host.exit_reason import read_end
@@ -43,6 +46,7 @@ from swarmlet.coordinator.store.replicated_writer import Listener, Role
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import AdoptApps, Deploy
+from swarmlet.coordinator.transfers.moves import MovePlan
 from swarmlet.identity.store import Vault
 from swarmlet.link.network_messages import Backend, Member, NodePort, Route
 from swarmlet.mesh.removals import FILE, Removals
@@ -296,7 +300,7 @@ def test_a_database_of_format_23_has_an_app_with_its_source_revisions_and_done_j
     assert [bool(one.failure) for one in app.revisions] == [False, False, True]
     assert (instance.target.services, app.previous.revision) == ({"web": 1, "seed": 1, "store": 2}, 1)
     assert instance.done == {"seed": instance.workloads["seed"]}
-    assert [(one.kind, one.view.restored, one.holds) for one in found.operations] == [
+    assert [(one.kind, one.read_view().restored, one.holds) for one in found.operations] == [
         ("restore", "shop", None)
     ]
     assert {one.key[1:]: one.has_succeeded for one in found.definitions} == {
@@ -445,6 +449,25 @@ def test_a_node_knows_which_images_it_has_fetched(tmp_path: Path) -> None:
     assert (fetched.id_of("docker.io/library/web:1.1"), fetched.id_of("web:1.2")) == (
         f"sha256:{'ab' * 32}",
         "",
+    )
+
+
+def test_a_new_leader_reads_the_plan_of_each_kind_of_operation() -> None:
+    stored = (RELEASED / "operation-plans-1.bin").read_bytes()
+    plans = msgspec.msgpack.decode(stored, type=dict[OperationKind, Plan])
+    tasks = {
+        kind: msgspec.msgpack.decode(one.task, type=find_module(kind).Task) for kind, one in plans.items()
+    }
+    assert tasks.keys() == {*OperationKind}
+    assert tasks["back-up"].request.folder == tasks["restore-backup"].place.folder == "backups"
+    assert tasks["deploy"].app == tasks["use-shared"].app == tasks["restore"].deployment.app == "shop"
+    assert (tasks["recover"].apps, tasks["remove"].app) == (("shop",), "shop")
+    move = msgspec.msgpack.decode(plans["move"].change, type=MovePlan)
+    assert (move.moves, len(move.epochs)) == (tasks["move"].moves, 2)
+    restore = msgspec.msgpack.decode(plans["restore"].change, type=exchange._Plan)
+    assert ([*restore.owners], sorted(one.own_name for one in restore.specs)) == (
+        ["volumes/db/0/data"],
+        ["db", "web"],
     )
 
 

@@ -8,6 +8,8 @@ import shlex
 from functools import partial
 from pathlib import Path
 
+from msgspec import UNSET
+
 from swarmlet.cli.numbers import whole
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
@@ -15,10 +17,17 @@ from swarmlet.client.api import Api
 from swarmlet.client.transfers import Progress, converse, follow, receive_into
 from swarmlet.errors import Exit, SwarmletError, usage_error
 from swarmlet.model.backup_layout import protection_warning
-from swarmlet.model.backups import BackedUpRequest, BackupPlan, BackupRequest, ExportRequest, refuse_updated
+from swarmlet.model.backups import (
+    BackedUpRequest,
+    BackupPlan,
+    BackupRequest,
+    ExportRequest,
+    describe_gaps,
+    refuse_updated,
+)
 from swarmlet.model.names import few
 from swarmlet.model.sizes import amount
-from swarmlet.model.warning_classes import Harmless
+from swarmlet.model.warning_classes import Chosen, Harmless
 from swarmlet.transfer import archive, backup_folder
 from swarmlet.transfer.basis import backup_staging
 
@@ -48,6 +57,9 @@ def add_backup(parser: Parser) -> None:
         metavar="N",
         help="delete all but the app's last N backups in the folder",
     )
+    parser.add_argument(
+        "--partial", action="store_true", help="exit with 0 even if the backup lacks some of the app's data"
+    )
     parser.set_defaults(run=backup)
 
 
@@ -55,7 +67,9 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Back up an application, which is paused for a moment."""
     _refuse_contradictions(args)
     if args.folder:
-        request = BackupRequest(folder=args.folder, node=args.node, keep=args.keep or 0)
+        request = BackupRequest(
+            folder=args.folder, node=args.node, keep=args.keep or 0, partial=args.partial or UNSET
+        )
         (job,) = api.volumes.back_up(args.app, request).items
         render.out(follow(api, render, job).stage)
         place = f"--folder {args.folder}{args.node and ' --node '}{args.node}"
@@ -87,6 +101,10 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if deleted:
         render.say(f"deleted {few(deleted, 3)}")
     api.volumes.record_backup(args.app, BackedUpRequest(made_ms=plan.now_ms, verified=True))
+    if plan.gaps and not args.partial:
+        raise describe_gaps(f"the backup of {plan.name}", plan.gaps)
+    for gap in plan.gaps:
+        render.warn(Chosen.PARTIAL.note(gap, is_chosen=args.partial))
     return Exit.DONE
 
 

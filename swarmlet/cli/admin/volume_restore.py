@@ -54,6 +54,16 @@ def add_restore(parser: Parser) -> None:
         help="in this host folder, also delete the files that the backup lacks; repeatable",
     )
     parser.add_argument(
+        "--partial",
+        action="store_true",
+        help="accept that some volumes or file attributes cannot be restored",
+    )
+    parser.add_argument(
+        "--privileged",
+        action="store_true",
+        help="allow the access to its node that the app had in the backup",
+    )
+    parser.add_argument(
         "--dry-run", action="store_true", help="only check the backup, and show what would be restored where"
     )
     parser.add_argument("--detach", "-d", action="store_true", help="do not wait until the app runs")
@@ -74,6 +84,8 @@ def restore(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         clean=tuple(args.clean),
         name=args.name,
         dry_run=args.dry_run,
+        partial=args.partial,
+        privileged=args.privileged,
     )
     if args.folder:
         options = FolderRestoreRequest(**asdict(options), folder=args.folder, node=args.node)

@@ -195,7 +195,9 @@ def _deploy_file(plan: Plan, follow: Follow | None, *, dry_run: bool) -> Deploym
         return shared_folders.apply(plan.api, request, plan.reporter)
     if plan.adoption is None or dry_run:
         return _after_backup(plan, plan.api.deployments.apply(request))
-    changes = plan.adoption.run(request, follow or partial(until_running, plan))
+    changes = plan.adoption.run(
+        request, follow or partial(until_running, plan), may_lack="volumes" in plan.options.without
+    )
     return DeploymentView(app=request.app, items=tuple(changes), dry_run=False)
 
 

@@ -10,6 +10,7 @@ import contextlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.client import applications, transfers, wait
@@ -101,9 +102,12 @@ class Adoption:
         return [container for container in self._containers if container.is_up]
 
     def run(
-        self, request: DeployRequest, follow: Callable[[Iterable[ChangeView]], Exit]
+        self, request: DeployRequest, follow: Callable[[Iterable[ChangeView]], Exit], *, may_lack: bool
     ) -> Sequence[ChangeView]:
-        """Deploy with the project's data, and return the changes; go back unless ``follow`` ends well."""
+        """Deploy with the project's data, and return the changes; go back unless ``follow`` ends well.
+
+        It also goes back if the copy is not exact, unless it ``may_lack`` something.
+        """
         folders = {
             volume.tree.rpartition("/")[2]: volume.folder for volume in self._volumes if request.compose
         }
@@ -121,10 +125,14 @@ class Adoption:
                 self._send(readers, ahead=False)
                 copying.close()
                 request = folder_volumes.following(self._api, request, folders)
-                restore = replace(self._request, deployment=replace(request, found=self._found))
+                restore = replace(
+                    self._request, deployment=replace(request, found=self._found), partial=may_lack or UNSET
+                )
                 changes = transfers.finish_restore(self._api, self._reporter, restore, self._plan).changes
                 code = follow(changes)
-            except (SwarmletError, KeyboardInterrupt):
+            except (SwarmletError, KeyboardInterrupt) as failure:
+                if isinstance(failure, SwarmletError) and failure.code == Code.COPY_INCOMPLETE:
+                    failure.fields["instead"] = "to accept that, add  --replace --without volumes"
                 self._go_back()
                 raise
         if code is not Exit.DONE:

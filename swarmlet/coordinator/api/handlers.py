@@ -347,10 +347,7 @@ async def deploy_objects(call: Call[ObjectsRequest]) -> DeploymentView:
 
 async def prune_objects(call: Call[Nothing]) -> ObjectList:
     """``DELETE /v1/namespaces/{name}/objects``: remove what ``--prune`` would; return what pods can use."""
-    if await call.context.reader.read(objects.has_any, call.params["name"]):
-        from swarmlet.coordinator.kube import deploys  # noqa: PLC0415 - as above
-
-        await deploys.prune(call.context, call.params["name"])
+    await call.context.services.remove_objects(call.context, call.params["name"])
     return await list_objects(call)
 
 

@@ -470,7 +470,7 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
           "List backups, restores and moves", TransferList),
     Route("DELETE", "/v1/transfers/{name}", _ADMIN, Operation(transfers.cancel),
           "Cancel a backup, a restore or a recovery", TransferList, Nothing),
-    Route("POST", "/v1/moves", _OPERATOR, Operation(transfers.move),
+    Route("POST", "/v1/moves", _OPERATOR, Operation("moves.move"),
           "Move workloads with their volumes", TransferList, MoveRequest),
     Route("GET", "/v1/backups/{ref}", _ADMIN, Operation(transfers.backup_plan),
           "Show which nodes hold the data for a backup", BackupPlan),

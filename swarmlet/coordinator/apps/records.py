@@ -82,6 +82,14 @@ class Trial(msgspec.Struct, frozen=True):
     stopped: tuple[str, ...] = ()
 
 
+class Setback(msgspec.Struct, frozen=True):
+    """The failure of a workload that a deployment has added, and that was taken away again with it."""
+
+    workload_id: str
+    reason: str
+    at_ms: int
+
+
 class App(msgspec.Struct, frozen=True):
     """An app, for as long as it has a workload or data.
 
@@ -118,6 +126,7 @@ class Instance(msgspec.Struct, frozen=True):
             the service that had this name is renamed or removed.
         keeps_schedule: Whether its backup schedule was set by itself, so that a file without one leaves it.
         pulls: When it pulls its images; ``None`` until a deployment says so, and its workloads then tell.
+        setback: Why its last deployment failed, if none of its present workloads can tell.
     """
 
     instance_id: InstanceId
@@ -131,6 +140,7 @@ class Instance(msgspec.Struct, frozen=True):
     volumes: dict[str, str] = {}
     keeps_schedule: bool = False
     pulls: PullSchedule | None = None
+    setback: Setback | None = None
 
 
 class Purpose(enum.StrEnum):
@@ -157,6 +167,7 @@ class Aim(msgspec.Struct, frozen=True, omit_defaults=True):
         volumes: The volumes of the whole app that are new, as the instance records them.
         keeps_schedule: The new value of that field of the instance.
         pulls: Likewise.
+        setback: Likewise; any other change ends it.
     """
 
     purpose: Purpose = Purpose.DEPLOY
@@ -170,3 +181,4 @@ class Aim(msgspec.Struct, frozen=True, omit_defaults=True):
     volumes: dict[str, str] = {}
     keeps_schedule: bool | None = None
     pulls: PullSchedule | None = None
+    setback: Setback | None = None

@@ -76,7 +76,9 @@ def retarget(app: App, instance: Instance, aim: Aim, applied: Applied) -> tuple[
     }
     abandoned = tuple(job for job in instance.abandoned if job in target.services)
     volumes = instance.volumes | aim.volumes
-    instance = replace(instance, target=target, done=done, abandoned=abandoned, volumes=volumes)
+    instance = replace(
+        instance, target=target, done=done, abandoned=abandoned, volumes=volumes, setback=aim.setback
+    )
     if aim.keeps_schedule is not None:
         instance = replace(instance, keeps_schedule=aim.keeps_schedule)
     if aim.pulls is not None:
@@ -138,7 +140,7 @@ def _end_trial(app: App, instance: Instance, aim: Aim, at_ms: int) -> tuple[App,
 
 def end_app(app: App, instance: Instance) -> tuple[App, Instance]:
     """Return the records of a removed app. What its jobs have done stays true of its data."""
-    removed = replace(instance, target=Target(), trials=(), versions={}, abandoned=())
+    removed = replace(instance, target=Target(), trials=(), versions={}, abandoned=(), setback=None)
     return replace(app, revisions=(), previous=None), replace(removed, keeps_schedule=False, pulls=None)
 
 

@@ -27,6 +27,7 @@ from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.history import History
+from swarmlet.coordinator.state.locks import list_locks
 from swarmlet.coordinator.state.network_state import NetworkState
 from swarmlet.coordinator.state.service_history import ServiceHistory
 from swarmlet.coordinator.state.state_writer import Listener, StateWriter
@@ -166,6 +167,23 @@ class Services:
     allowed: Callable[[WorkloadSpec], WorkloadSpec] = lambda spec: spec
 
 
+class LockCheckingWriter(NamedTuple):
+    """Takes the commands of the request with an idempotency ``key``, unless another one holds their app."""
+
+    whole: Services
+    key: str
+
+    async def apply(self, command: AnyCommand) -> Result:
+        """Apply a command, or raise its refusal.
+
+        Raises:
+            SwarmletError: ``SWL-572``: an operation holds an instance that it changes.
+        """
+        if locks := list_locks(self.whole.cluster, command):
+            self.whole.transfers.jobs.refuse_held(locks, self.key)
+        return await self.whole.state_writer.apply(command)
+
+
 @dataclass(frozen=True, slots=True)
 class Context:
     """The sender of an operation, whose role was checked, and what the operation may use.
@@ -187,7 +205,12 @@ class Context:
     @classmethod
     def of_coordinator(cls, services: Services, role: Role) -> Context:
         """Return the context of an operation that the coordinator begins by itself."""
-        return cls(services, Access(ACTOR, ACTOR, role), services.store, services.state_writer)
+        return cls.of_cluster(services, Access(ACTOR, ACTOR, role))
+
+    @classmethod
+    def of_cluster(cls, services: Services, access: Access, key: str = "") -> Context:
+        """Return the context of a sender who may use the whole cluster."""
+        return cls(services, access, services.store, LockCheckingWriter(services, key), key)
 
     @property
     def actor(self) -> str:

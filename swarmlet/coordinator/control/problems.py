@@ -155,7 +155,7 @@ def _with_address(one: symptoms.Symptom, known: KnownAddress) -> symptoms.Sympto
 async def _of_workloads(context: Context) -> list[_Found]:
     services, cluster = context.services, context.services.cluster
     reasons, counted = Reasons(cluster, services.planning), 0
-    found: list[_Found] = []
+    found: list[_Found] = [*of_workloads.of_setbacks(cluster)]
     for workload_id in list(cluster.workloads):
         if (row := cluster.workloads.get(workload_id)) is None or row.stopping:
             continue

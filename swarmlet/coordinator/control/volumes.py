@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Awaitable, Callable, Collection, Iterable
 
 import msgspec
 from msgspec.structs import replace
@@ -42,7 +42,12 @@ _PLANNED_S = 10.0
 
 
 async def listing(context: Context) -> VolumeList:
-    """List all volumes, with current sizes from the nodes that answer."""
+    """List all volumes with their current sizes, and say whether their last backups still exist."""
+    return await ask_nodes(context, missing_backups.check_folders(context.services.transfers.steps))
+
+
+async def ask_nodes(context: Context, *meanwhile: Awaitable[None]) -> VolumeList:
+    """List all volumes, with current sizes from the nodes that answer; some checks can run ``meanwhile``."""
     cluster = context.services.cluster
     # A node reports a new volume within seconds; a workload that runs there shows the volume at once.
     running_on = {
@@ -62,8 +67,7 @@ async def listing(context: Context) -> VolumeList:
             silent[node.name] = str(failure.fields.get("detail") or failure)
             return NodeVolumes(volumes_of(node))
 
-    checking = missing_backups.check_folders(context.services.transfers.steps)
-    answers, _ = await asyncio.gather(asyncio.gather(*map(kept_on, nodes)), checking)
+    answers, _ = await asyncio.gather(asyncio.gather(*map(kept_on, nodes)), asyncio.gather(*meanwhile))
     items = [
         _view(cluster, node, volume, [user for key, user in answer.used if key == volume.key])
         for node, answer in zip(nodes, answers, strict=True)

@@ -36,6 +36,7 @@ from swarmlet.coordinator.store.apply.recovery import has_lineage
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
 from swarmlet.model.agent_facts import UNISOLATED
 from swarmlet.model.assignment_size import PART_BYTES, fits, size_of
+from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import AssignmentRecord, InstanceId, WorkloadRecord
 from swarmlet.model.spec import AwaitedDaemon, ImageHealth, Mode, StartOrder
 from swarmlet.model.states import TERMINAL, AssignmentState
@@ -114,6 +115,8 @@ def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) ->
         pulled = stored.pulled
         if pulled and pulled.since_ms and pulled.holds_for(record.created_ms):
             spec = with_digests(spec, pulled, own=True)
+        if pulled and pulled.late_steps and record.created_ms >= pulled.steps_since_ms:
+            spec = with_digests(spec, Pulled(steps=pulled.late_steps), own=False)
     if spec.schedule is not None:
         requested_s = cluster.workloads[record.workload_id].rollout.asked
         spec = scheduled(spec, now_ms, _since(cluster, record), requested_s)

@@ -33,7 +33,7 @@ from swarmlet.coordinator.nodes.session import Phase, confirms_next, plain_seria
 from swarmlet.coordinator.nodes.streams import Streams
 from swarmlet.coordinator.nodes.volume_records import cloud_command, engine_command, volumes_command
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.old_copies import without_late_uses
+from swarmlet.coordinator.state.old_copies import rank_copies
 from swarmlet.coordinator.state.state_writer import StateWriter
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import (
@@ -255,7 +255,7 @@ class Members:
         Observations that were not recorded are not acknowledged, so that the node sends them again.
         """
         try:
-            volumes = without_late_uses(self._cluster, node.node_uid, hello.volumes)
+            volumes = rank_copies(self._cluster, node.node_uid, hello.volumes)
             update = self._enrollment.updated(
                 node, msgspec.structs.replace(hello, volumes=volumes), peer.seen
             )
@@ -280,7 +280,7 @@ class Members:
             self.on_lent()
         if message.volumes is not None:
             await self._record_profile(
-                peer, volumes_command, without_late_uses(self._cluster, peer.node_uid, message.volumes)
+                peer, volumes_command, rank_copies(self._cluster, peer.node_uid, message.volumes)
             )
         if message.engine is not msgspec.UNSET:
             await self._record_engine(peer, message.engine)

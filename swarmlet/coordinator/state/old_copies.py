@@ -1,7 +1,10 @@
-"""Keeps an old copy of a volume from counting as its newest one. Pure.
+"""Orders the copies of a volume, so that an old one never counts as the newest. Pure.
 
-The newest copy is the one that a replica started with last. A node that returns after its work was restored
-elsewhere starts its replicas before it hears of that, and then reports a later start with the old data.
+``used_ms`` in a node's record is the generation of its copy. Nodes propose their time, but the cluster's own
+decisions set the order. The copy that a replica was sent to ranks above all others. No other copy rises: a
+node that returns starts its replicas before it hears that they have moved. A restore or a move stamps its
+copy with the coordinator's time. So the clocks of nodes count only for copies that the store does not know,
+as after the restore of an older cluster backup.
 """
 
 from __future__ import annotations
@@ -28,16 +31,31 @@ def is_leftover(cluster: ClusterState, node_uid: str, key: Key) -> bool:
     return not is_of_daemon(cluster, key) and (record is None or record.node_uid != node_uid)
 
 
-def without_late_uses(
+def rank_copies(
     cluster: ClusterState, node_uid: str, reported: Iterable[Kept], changed: Collection[tuple[str, int]] = ()
 ) -> tuple[Kept, ...]:
-    """Return a node's report with the recorded last use of each leftover.
+    """Return a node's report with the generation that each copy gets.
 
     ``changed`` has the workloads and replicas whose volumes the coordinator has just changed there.
     """
     return tuple(
-        replace(volume, used_ms=cluster.homes.copies(volume.key)[node_uid].used_ms)
-        if volume.key[:2] not in changed and is_leftover(cluster, node_uid, volume.key)
-        else volume
-        for volume in reported
+        replace(one, used_ms=_rank(cluster, node_uid, one, is_changed=one.key[:2] in changed))
+        for one in reported
     )
+
+
+def _rank(cluster: ClusterState, node_uid: str, volume: Kept, *, is_changed: bool) -> int:
+    copies = cluster.homes.copies(volume.key)
+    own = copies[node_uid].used_ms if node_uid in copies else 0
+    newest = max((copy.used_ms for uid, copy in copies.items() if uid != node_uid), default=0)
+    if not is_changed and is_leftover(cluster, node_uid, volume.key):
+        return own
+    # A copy that was never used has only arrived for a move.
+    if not volume.used_ms or (volume.used_ms == own > newest) or is_of_daemon(cluster, volume.key):
+        return volume.used_ms
+    if (record := last_record(cluster, volume.key)) is None or is_changed:
+        return max(volume.used_ms, own if newest else 0)
+    if record.node_uid != node_uid:
+        return own if own and is_live(record) else volume.used_ms
+    is_sent_here = record.created_ms > own
+    return max(volume.used_ms, own, newest + 1 if is_sent_here else 0) if newest else volume.used_ms

@@ -15,6 +15,7 @@ from typing import Final
 
 import msgspec
 
+from swarmlet.coordinator.apps.operations import OperationKind
 from swarmlet.coordinator.store.backup_records import BACKUP
 from swarmlet.coordinator.store.command import Command
 from swarmlet.coordinator.store.update_commands import NodeUpdateCommand, StopNodeUpdate, UpdateCoordinator
@@ -571,7 +572,7 @@ def is_urgent(command: AnyCommand) -> bool:
     if isinstance(command, EnterReplica):
         return not command.workload_id and command.program.startswith(BACKUP)
     if isinstance(command, PutOperation):  # its end releases an app
-        return not command.operation.plan
+        return not command.operation.plan or command.operation.kind is OperationKind.BACK_UP
     if isinstance(command, Deploy):  # one that only stops an app
         return not any((command.submit, command.update, command.steer, command.adjust, command.aim))
     return isinstance(command, URGENT)

@@ -1,4 +1,4 @@
-"""Stores the operations that have committed, and reads them."""
+"""Stores operations, and reads them."""
 
 from __future__ import annotations
 
@@ -8,13 +8,11 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from swarmlet.coordinator.apps.operations import Operation, Progress
+from swarmlet.coordinator.apps.operations import MOST_ENDED, Operation, Progress
 from swarmlet.coordinator.store import rows
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.work_commands import PutOperation
 
-#: The most operations that are kept after their end.
-MOST_ENDED: Final = 100
 _operation: Final = msgspec.json.Decoder(Operation)
 
 
@@ -27,13 +25,14 @@ def save(db: sqlite3.Connection, operation: Progress, at_ms: int, effects: Effec
     """Store the record of an operation, if there is one. Its end deletes its plan."""
     if not operation:
         return
-    key, record = operation.view.id, rows.text(replace(operation, plan=b""))
+    view = operation.read_view()
+    key, record = view.id, rows.text(replace(operation, plan=b""))
     db.execute(
         "INSERT INTO operation (operation_id, at_ms, record) VALUES (?, ?, ?)"
         " ON CONFLICT (operation_id) DO UPDATE SET at_ms = excluded.at_ms, record = excluded.record",
         (key, at_ms, record),
     )
-    if operation.view.ended:
+    if view.ended:
         db.execute("UPDATE operation SET plan = NULL WHERE operation_id = ?", (key,))
         newest = "SELECT operation_id FROM operation WHERE plan IS NULL ORDER BY at_ms DESC, 1 LIMIT ?"
         query = f"DELETE FROM operation WHERE plan IS NULL AND operation_id NOT IN ({newest})"  # noqa: S608

@@ -64,6 +64,7 @@ class Asked(msgspec.Struct, frozen=True, omit_defaults=True):
     deployment; ``image_check``, ``port_check`` and ``inherited`` are those of ``Rollout``. A ``final``
     version never goes back by itself. One that ``returns`` was stored before: it gets the present value of a
     secret whose own is gone, and is not refused for what else it lacks. A ``stopped`` one waits for a start.
+    The replicas of a new one begin on the node with the ``node_uid``, if it has one.
     """
 
     workload_id: str
@@ -80,6 +81,7 @@ class Asked(msgspec.Struct, frozen=True, omit_defaults=True):
     final: bool = False
     returns: bool = False
     stopped: bool = False
+    node_uid: str = ""
 
 
 class Steer(msgspec.Struct, frozen=True):
@@ -128,7 +130,7 @@ class Deploy(Command, frozen=True, kw_only=True, tag="deploy"):
 
 
 class PutOperation(Command, frozen=True, kw_only=True, tag="put-operation"):
-    """Store the commit, a step or the result of an operation."""
+    """Store the beginning, the commit, a step or the result of an operation."""
 
     operation: Operation
 

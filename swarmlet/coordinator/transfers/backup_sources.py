@@ -11,9 +11,9 @@ from typing import IO, Final, NamedTuple
 
 import msgspec
 
+from swarmlet.coordinator.apps.runner import Job
 from swarmlet.coordinator.transfers import node_copy
 from swarmlet.coordinator.transfers.backups import PATIENCE_S
-from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.local_end import local_end
 from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.coordinator.transfers.steps import Steps

@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.runner import Job
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.lost_volumes import loss_of
@@ -26,7 +27,6 @@ from swarmlet.coordinator.transfers.application_lookup import (
 from swarmlet.coordinator.transfers.destinations import candidates, not_lent
 from swarmlet.coordinator.transfers.folder_guard import commands_sealed, reserve_folder
 from swarmlet.coordinator.transfers.host_folders import refuse_shared
-from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.coordinator.transfers.working_versions import data_images, for_backup, version_warnings
@@ -50,7 +50,7 @@ from swarmlet.model.backups import (
     FolderRestoreRequest,
     refuse_updated,
 )
-from swarmlet.model.in_place import why_not_backed_up, why_not_copied
+from swarmlet.model.in_place import describe_foreign_data, list_foreign_data
 from swarmlet.model.membership import ONLINE, NodeState
 from swarmlet.model.names import few
 from swarmlet.model.offsite import OFFSITE_APP
@@ -59,7 +59,7 @@ from swarmlet.model.sizes import amount
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import Verified
-from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import keeps_running
 
 #: Seconds for which a backup or a restore waits for a node whose connection ended.
@@ -75,8 +75,23 @@ def why_unreachable(cluster: ClusterState, node: NodeRecord) -> str:
     return ""
 
 
+def list_gaps(cluster: ClusterState, application: Application) -> list[str]:
+    """Return a sentence for each part of an app's data that a backup lacks, although its file has it."""
+    gaps = []
+    if stopped := stopped_with_data(cluster, application):
+        gaps.append(f"it lacks the volumes of {few(stopped, 5)}, which is stopped")
+    if foreign := list_foreign_data([row.spec for row in application.workloads]):
+        gaps.append(describe_foreign_data(foreign))
+    if idle := without_command(cluster, application):
+        gaps.append(
+            f"the backup command of {few(idle, 5)} is skipped: it needs a running replica. No earlier backup"
+            " is deleted"
+        )
+    return gaps
+
+
 def backup_warnings(cluster: ClusterState, application: Application) -> tuple[WarningText, ...]:
-    """Return a sentence for each thing that a backup lacks."""
+    """Return the versions that a backup has, and the volumes that it leaves out since nothing uses them."""
     owners = owners_by_node(cluster, application)
     warnings: list[WarningText] = []
     every = [owner for on_node in owners.values() for owner in on_node]
@@ -84,33 +99,23 @@ def backup_warnings(cluster: ClusterState, application: Application) -> tuple[Wa
     first = application.workloads[0]
     ids = cluster.names.of_instance(first.instance) or {first.workload_id}
     own_names = {row.spec.name: row.spec.own_name for row in map(cluster.workloads.__getitem__, ids)}
+    stopped = stopped_with_data(cluster, application)
     left_out = {
         f"{own_names[volume.workload]}/{volume.name}{f' of replica {volume.replica}' * bool(volume.replica)}"
         for node in cluster.nodes.values()
         for volume in volumes_of(node)
         if volume.workload in own_names and volume.key not in copied and not volume.folder
+        if own_names[volume.workload] not in stopped
     }
     if left_out:
         warnings.append(
-            Tolerated.PARTIAL_BACKUP.note(
+            Harmless.AS_WRITTEN.note(
                 f"the backup does not include {few(sorted(left_out), 10)}: it covers only the volumes of the"
                 f" current replicas of {application.name}; deploy the missing replicas to include their"
                 " volumes"
             )
         )
-    if idle := without_command(cluster, application):
-        warnings.append(
-            Tolerated.PARTIAL_BACKUP.note(
-                f"the backup command of {few(idle, 5)} is skipped: it needs a running replica. No earlier"
-                " backup is deleted"
-            )
-        )
-    warnings += version_warnings(cluster, application)
-    specs = [row.spec for row in application.workloads]
-    warnings += map(
-        Tolerated.HOST_FOLDERS.note, filter(None, (why_not_copied(specs), why_not_backed_up(specs)))
-    )
-    return tuple(warnings)
+    return (*warnings, *version_warnings(cluster, application))
 
 
 def without_command(cluster: ClusterState, application: Application) -> list[str]:
@@ -167,7 +172,8 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
         raise error(Code.TRANSFER_FAILED, detail=reason)
     owners = owners_by_node(cluster, application)
     if not owners:
-        hint = why_not_backed_up(row.spec for row in application.workloads) or "stratoswarm volume ls"
+        foreign = list_foreign_data([row.spec for row in application.workloads])
+        hint = f"back up {few(foreign, 5)} with another tool" if foreign else "stratoswarm volume ls"
         raise invalid_request(f"no node has a volume of {application.name}", hint)
     found: dict[str, Open] = {COORDINATOR: lambda: description_of(steps, application)}
     for node_uid, on_node in owners.items():
@@ -290,6 +296,7 @@ async def back_up(
     lender, sources = lender_of(steps.cluster, request), senders(steps, application)
     cluster, made_ms = steps.cluster, steps.clock.wall_ms()
     job.warn(*backup_warnings(cluster, application))
+    job.lack(list_gaps(cluster, application), is_accepted=bool(request.partial))
     backed_up = backed_up_trees(cluster, application)
     keep, origin = (
         0 if without_command(cluster, application) else request.keep,

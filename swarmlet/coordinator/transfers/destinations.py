@@ -17,7 +17,7 @@ from swarmlet.model.offsite import OFFSITE_APP, OffsiteRequest
 from swarmlet.model.offsite_workload import LOCAL_ONLY
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import BackupPolicy
-from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec
 
 
@@ -160,16 +160,16 @@ def _describe_miss(app: str, folder: str, lender: NodeRecord) -> str:
 def folder_warnings(
     cluster: ClusterState, app: str, policies: Iterable[BackupPolicy | None]
 ) -> tuple[WarningText, ...]:
-    """Return a warning for each folder of a deployment's scheduled backups that has a problem."""
+    """Return a warning for each folder of a deployment's scheduled backups that ``problems`` will list."""
     notes = (schedule_note(cluster, app, policy) for policy in policies if policy and policy.schedule)
-    return tuple(dict.fromkeys(Tolerated.PARTIAL_BACKUP.note(str(note)) for note in notes if note))
+    return tuple(dict.fromkeys(Harmless.FAILS_OPENLY.note(str(note)) for note in notes if note))
 
 
 def offsite_warnings(cluster: ClusterState) -> tuple[WarningText, ...]:
     """Return a warning for all data of running apps that does not reach the off-site copies by itself."""
     scheduled = schedules(cluster)
     notes = (schedule_note(cluster, name, scheduled[name][1]) for name in sorted(scheduled))
-    warnings = [Tolerated.PARTIAL_BACKUP.note(str(note)) for note in notes if note]
+    warnings = [Harmless.FAILS_OPENLY.note(str(note)) for note in notes if note]
     if names := sorted(_apps_with_volumes(cluster) - scheduled.keys() - {OFFSITE_APP, proxy_workload.APP}):
         warnings.append(
             Harmless.ADVICE.note(

@@ -64,7 +64,7 @@ async def images_of(steps: Steps, rows: Iterable[WorkloadRecord]) -> Ran:
         spec, pulled = row.spec, row.spec.pulled or Pulled()
         nodes = filter(None, (node_of(steps.cluster, row, number) for number in row.numbers))
         node = next((node for node in nodes if node.state in ONLINE), None)
-        digests = pulled.steps | {spec.image or "": pulled.digest if spec.pushed is None else ""}
+        digests = pulled.all_steps | {spec.image or "": pulled.digest if spec.pushed is None else ""}
         if node is not None and _goes_by_tag(spec):
             image = await _image_that_ran(steps, row, node)
             if image.digests and spec.pull != "never":

@@ -15,14 +15,13 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from swarmlet.coordinator.apps.operations import OperationKind
+from swarmlet.coordinator.apps.runner import Job
 from swarmlet.coordinator.scheduling.updates.failures import MOST_RESTARTS
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, is_in_place, is_live
 from swarmlet.coordinator.transfers.application_lookup import volumes_on
 from swarmlet.coordinator.transfers.backups import why_incomplete
 from swarmlet.coordinator.transfers.images import bring_images, pin_images
 from swarmlet.coordinator.transfers.job_reruns import find_reruns_of_move
-from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.move_plans import Unit, unit_of
 from swarmlet.coordinator.transfers.steps import Replica, Steps
 from swarmlet.errors import Code, SwarmletError, error
@@ -72,14 +71,12 @@ class MovePlan(msgspec.Struct, frozen=True):
     """The moves of one request that are left; the first one is under way.
 
     Attributes:
-        actor: The sender.
         moves: The moves.
         drains: The uid of the node that is drained after them, if one is.
         epochs: Those of the replicas that were well before the first move, and have to be well after it.
         trouble: Why the first move is being taken back, if it is.
     """
 
-    actor: str
     moves: tuple[PlannedMove, ...]
     drains: str = ""
     epochs: tuple[tuple[Replica, int], ...] = ()
@@ -238,7 +235,7 @@ class Move:
                 if not is_back:
                     await self._remove_volumes(target)
                 raise
-            commit = steps.make_commit(self._job, OperationKind.MOVE, self._plan.actor, self._plan)
+            commit = steps.seal_plan(self._job, self._plan)
             await steps.send_to(dict.fromkeys(self._followers(), target.node_uid), commit)
             await self._settle(source, target)
 
@@ -254,7 +251,7 @@ class Move:
             reruns = find_reruns_of_move(self._cluster, instance)
             await steps.run_jobs(self._job, instance, reruns, is_restore=False)
         else:
-            await steps.put(steps.make_release(self._job))
+            await steps.put(self._job.make_record())
 
     def _followers(self) -> list[Replica]:
         """Return the replicas that have volumes, or begin again; an ended task does neither."""

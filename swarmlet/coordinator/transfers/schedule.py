@@ -10,13 +10,14 @@ from __future__ import annotations
 import asyncio
 import itertools
 import shutil
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from swarmlet.clock import spoken
-from swarmlet.coordinator.apps.operations import Operation
+from swarmlet.coordinator.apps.operations import Claim, Operation
+from swarmlet.coordinator.apps.runner import Job, Jobs
 from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.transfers import missing_backups
@@ -34,12 +35,13 @@ from swarmlet.coordinator.transfers.backups import (
     without_command,
 )
 from swarmlet.coordinator.transfers.destinations import schedule_note, schedules
-from swarmlet.coordinator.transfers.jobs import Job, Jobs
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.coordinator.transfers.working_versions import for_backup, is_updating
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.backups import BackupRequest
 from swarmlet.model.cron import next_run
+from swarmlet.model.in_place import list_foreign_data
+from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
 from swarmlet.model.notes import Note
 from swarmlet.model.problems import ProblemKind
@@ -50,6 +52,8 @@ if TYPE_CHECKING:
 
 #: Seconds between two looks at the schedules.
 LOOK_S: Final = 20.0
+#: Seconds in which nodes connect to a new leader.
+_RETURN_S: Final = 20.0
 #: Looks between two checks that the folders still have the last backups.
 _LOOKS_PER_CHECK: Final = 30
 #: Seconds after which a failed backup is tried again; each further failure doubles them, up to the second.
@@ -108,7 +112,7 @@ class Transfers:
         #: The directory for a backup that passes through the coordinator.
         self.scratch = scratch
         self.jobs = Jobs(tasks, steps.finish)
-        steps.state_writer.on_changed(self.jobs.follow)
+        self._began_s = steps.clock.boot()
         #: The backup that a browser has uploaded, once one has.
         self.upload: BackupUpload | None = None
         #: The last backup of the cluster for the off-site copies, if it has failed.
@@ -119,15 +123,27 @@ class Transfers:
         self._newest_ms: dict[str, int] = {}
         #: The Unix second since which this coordinator knows each backup to be due.
         self._due: dict[str, int] = {}
-        #: The services of each application whose backup waits until they run, and those that it leaves out.
+        #: The services of each application whose backup waits until they run.
         self._awaited: dict[str, list[str]] = {}
-        self._left_out: dict[str, list[str]] = {}
+        self._partial: list[Note] = []
 
     def load(self, operations: Iterable[Operation]) -> None:
         """Take the stored operations, and hold what they hold before the scheduler's first plan."""
         for operation in operations:
             job = self.jobs.add_stored(operation)
             self.steps.cluster.holds.update(job.holds or {})
+
+    @property
+    def expects_nodes(self) -> bool:
+        """Whether this leader is new, and some nodes that ran under the last one have not found it yet."""
+        cluster = self.steps.cluster
+        online = (uid for uid, node in cluster.nodes.items() if node.state in ONLINE)
+        is_new = self.steps.clock.boot() < self._began_s + _RETURN_S
+        return is_new and not all(map(cluster.has_said_hello, online))
+
+    async def await_nodes(self) -> None:
+        """Return when this leader expects no more nodes."""
+        await self.steps.until(lambda: not self.expects_nodes, _RETURN_S)
 
     async def run(self) -> None:
         """Look at the schedules until cancelled, which ends all jobs too."""
@@ -159,7 +175,9 @@ class Transfers:
         self._due = {name: self._due.get(name, now_ms // 1000) for name in due}
         # A backup without the command's dump would push out one that has it.
         self._awaited = {name: without_command(cluster, scheduled[name][0]) for name in due}
-        self._left_out = {name: stopped_with_data(cluster, found[0]) for name, found in scheduled.items()}
+        self._partial = [
+            note for found in scheduled.values() for note in _describe_partial(cluster, found[0])
+        ]
         if any(not last.job.view.ended for last in self._tries.values()):
             return
         self._tries = {name: last for name, last in self._tries.items() if name in self._due}
@@ -179,13 +197,13 @@ class Transfers:
     def _begin(self, application: Application, policy: BackupPolicy, now_ms: int) -> bool:
         """Begin a backup; return false while another job copies its volumes."""
         name, work = application.title, partial(self._back_up_once, application, policy)
-        workloads = (row.spec.name for row in application.workloads)
         try:
-            job = self.jobs.start(
-                f"{name} {now_ms}", f"the backup of {name}", workloads, work, can_cancel=True
+            job = self.jobs.add(
+                f"{name} {now_ms}", f"the backup of {name}", Claim.of_rows(application.workloads)
             )
         except SwarmletError:
             return False
+        self.jobs.launch(job, work, can_cancel=True)
         last = self._tries.get(name)
         failure = last.failure if last and last.job.view.code else ""
         node = policy.node and f" --node {policy.node}"
@@ -196,7 +214,8 @@ class Transfers:
     async def _back_up_once(self, application: Application, policy: BackupPolicy, job: Job) -> None:
         """Back up an application, unless its folder has a backup since the last time of the schedule."""
         steps, name = self.steps, application.title
-        request = BackupRequest(folder=policy.folder, node=policy.node, keep=policy.keep)
+        # What it lacks is a problem for as long as that lasts.
+        request = BackupRequest(folder=policy.folder, node=policy.node, keep=policy.keep, partial=True)
         listed = await list_backups(steps, lender_of(steps.cluster, request), policy.folder)
         now_ms = steps.clock.wall_ms()
         # One from the future was made by a wrong clock, and would put off all others until then.
@@ -240,14 +259,8 @@ class Transfers:
                     else "the backup is waiting for another volume transfer to finish"
                 )
                 notes.append(Note(key, f"{subject} is {spoken(now_s - since_s)} overdue", why))
-        for name, stopped in self._left_out.items():
-            if stopped:
-                summary = (
-                    f"the scheduled backups of {name} do not include {few(stopped, 3)}, which is stopped"
-                )
-                step = "start or scale up that workload, or remove it from the file and deploy with --prune"
-                notes.append(Note(f"backup-partial:{name}", summary, step=step))
         notes += (
+            *self._partial,
             *missing_backups.describe_missing(self.steps.cluster),
             *filter(None, [self.failed_cluster_backup]),
         )
@@ -255,6 +268,20 @@ class Transfers:
         notes += filter(None, (schedule_note(self.steps.cluster, *item) for item in self._policies.items()))
         missed = {note.key: note._replace(kind=ProblemKind.BACKUP_MISSED) for note in notes}
         return (*missed.values(), *map(_describe_stalled, self.jobs.list_stalled_holders()))
+
+
+def _describe_partial(cluster: ClusterState, application: Application) -> Iterator[Note]:
+    """Yield a note for each kind of data that the scheduled backups of an app lack."""
+    name = application.title
+    lacks = f"the scheduled backups of {name} do not include"
+    if stopped := stopped_with_data(cluster, application):
+        step = "start or scale up that workload, or remove it from the file and deploy with --prune"
+        yield Note(f"backup-partial:{name}", f"{lacks} {few(stopped, 3)}, which is stopped", step=step)
+    if foreign := list_foreign_data([row.spec for row in application.workloads]):
+        step = (
+            f"back that up with another tool, add  exclude: [{', '.join(foreign)}]  to  x-backup,  and deploy"
+        )
+        yield Note(f"backup-foreign:{name}", f"{lacks} {few(foreign, 3)}", step=step)
 
 
 def _describe_stalled(job: Job) -> Note:

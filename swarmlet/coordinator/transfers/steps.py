@@ -14,14 +14,15 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.clock import Clock
-from swarmlet.coordinator.apps.operations import Operation, OperationKind, Progress
+from swarmlet.coordinator.apps.operations import Operation, Plan, Progress
 from swarmlet.coordinator.apps.records import Instance
+from swarmlet.coordinator.apps.runner import Job
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.nodes.members import Members
 from swarmlet.coordinator.nodes.volume_records import volumes_command
 from swarmlet.coordinator.sealing.values import DataKeys
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.old_copies import without_late_uses
+from swarmlet.coordinator.state.old_copies import rank_copies
 from swarmlet.coordinator.state.outdated_agents import why_outdated
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.coordinator.state.state_writer import StateWriter
@@ -30,7 +31,6 @@ from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import PlanAssignments, PutOperation, Steer
 from swarmlet.coordinator.transfers import node_copy
 from swarmlet.coordinator.transfers.job_reruns import Reruns, make_command
-from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.node_copy import Open
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.node_stream import read_answer
@@ -53,7 +53,7 @@ from swarmlet.model.workload import longest_stop_s
 #: Seconds between two looks at the cluster.
 _LOOK_S: Final = 0.05
 #: Seconds beyond its grace in which a replica has to end.
-_STOP_S: Final = 60.0
+STOP_S: Final = 60.0
 #: Seconds to wait for the scheduler's next run.
 _PLAN_S: Final = 5.0
 #: Seconds between two questions of how far a copy is.
@@ -115,7 +115,7 @@ class Steps:
 
     async def record_volumes(self, node_uid: str, reported: Iterable[Kept], changed: Iterable[Owner]) -> None:
         """Record the volumes of a node on which the coordinator has just ``changed`` those of some owners."""
-        items = without_late_uses(
+        items = rank_copies(
             self.cluster, node_uid, reported, {(one.workload, one.replica) for one in changed}
         )
         await self.state_writer.apply(
@@ -147,7 +147,7 @@ class Steps:
         """Stop replicas, and let nothing start or change their workloads during a block.
 
         The hold outlasts this coordinator if the block commits. Its last command then has to store
-        :meth:`make_release`.
+        ``job.make_record()``.
 
         Raises:
             SwarmletError: ``SWL-576``: a replica does not end, or its node could not start it again.
@@ -155,9 +155,11 @@ class Steps:
         for record in filter(is_live, () if job.is_holding else self.records(replicas)):
             if outdated := why_outdated(self.cluster, self.cluster.nodes[record.node_uid]):
                 raise error(Code.TRANSFER_FAILED, detail=outdated)
-        ids = {workload_id for workload_id, _ in replicas}
+        ids, was_holding = {workload_id for workload_id, _ in replicas}, job.is_holding
         try:
             self.hold(job, ids, reason)
+            if not was_holding:  # the store applies this after any placement that is on its way
+                await self.put(job.make_record())
             await self.stop(replicas)
             yield
         except SwarmletError as failure:
@@ -187,24 +189,19 @@ class Steps:
             self.cluster.mark_dirty(workload_ids & self.cluster.workloads.keys())
             self.wake()
 
-    def make_commit(self, job: Job, kind: OperationKind, actor: str, plan: msgspec.Struct) -> Progress:
-        """Return the record with which a job commits; there is none while a coordinator may be of 0.4.0."""
-        if not self.cluster.keeps_apps:
+    def seal_plan(self, job: Job, change: msgspec.Struct | None = None) -> Progress:
+        """Return the record of a job with its plan. With a ``change`` it commits, and keeps its holds."""
+        if job.plan is None or not (record := job.make_record()):
             return UNSET
-        sealed = self._keys.seal(msgspec.msgpack.encode(plan), "operation", job.view.id)
-        return Operation(kind, actor, holds=job.holds, plan=sealed).with_view(
-            replace(job.view, can_cancel=False)
-        )
+        encoded = msgspec.msgpack.encode(change) if change else b""
+        job.plan = replace(job.plan, change=encoded, at_ms=self.clock.wall_ms())
+        sealed = self._keys.seal(msgspec.msgpack.encode(job.plan), "operation", job.view.id)
+        return replace(record, plan=sealed, holds=job.holds if change else None)
 
-    @staticmethod
-    def make_release(job: Job) -> Progress:
-        """Return the record of a job whose change is complete."""
-        return job.stored.release(replace(job.view, can_cancel=False)) if job.stored else UNSET
-
-    def read_plan(self, stored: Operation, kind: type[_Answer]) -> _Answer:
-        """Return the plan of a stored operation."""
-        plan = self._keys.unseal(stored.plan, "operation", stored.view.id)
-        return msgspec.msgpack.decode(plan, type=kind)
+    def unseal_plan(self, stored: Operation) -> Plan:
+        """Return the plan of an operation that has not ended."""
+        plan = self._keys.unseal(stored.plan, "operation", stored.read_view().id)
+        return msgspec.msgpack.decode(plan, type=Plan)
 
     async def put(self, operation: Progress) -> None:
         """Store the record of an operation by itself."""
@@ -214,10 +211,10 @@ class Steps:
             )
 
     async def finish(self, job: Job, result: TransferView) -> None:
-        """Store the result of a job that has committed, and only then release what it holds."""
-        while job.stored and job.stored.view != result:
+        """Store the result of a job, and only then release what it holds."""
+        while True:
             try:
-                await self.put(job.stored.release(result))
+                await self.put(job.make_record(result))
             except SwarmletError:  # the next leader would go on with it, after the app has run again
                 await asyncio.sleep(_RETRY_S)
             else:
@@ -256,7 +253,7 @@ class Steps:
         def reachable() -> list[AssignmentRecord]:
             return [record for record in live() if self.cluster.nodes[record.node_uid].state in ONLINE]
 
-        if not await self.until(lambda: not reachable(), grace_s + _STOP_S):
+        if not await self.until(lambda: not reachable(), grace_s + STOP_S):
             raise error(
                 Code.TRANSFER_FAILED,
                 detail=f"{self.cluster.called(reachable()[0].workload_id)} did not stop",
@@ -307,7 +304,7 @@ class Steps:
         """Complete a move or a restore with the jobs that it needs; return the ids of their new workloads."""
         command = make_command(self.cluster, instance, reruns, self.clock.wall_ms(), is_restore=is_restore)
         if command.submit or command.aim:
-            await self.state_writer.apply(replace(command, operation=self.make_release(job)))
+            await self.state_writer.apply(replace(command, operation=job.make_record()))
         else:
-            await self.put(self.make_release(job))
+            await self.put(job.make_record())
         return tuple(one.workload_id for one in command.submit)

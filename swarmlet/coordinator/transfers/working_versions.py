@@ -29,7 +29,7 @@ from swarmlet.coordinator.state.stored_specs import Sealer
 from swarmlet.coordinator.transfers.application_lookup import Application
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Obstacle
-from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec, with_current_domains, with_schedule_of
 
 
@@ -136,7 +136,7 @@ def version_warnings(cluster: ClusterState, application: Application) -> Iterato
                 f" {current.version} has not succeeded so far"
             )
         elif is_unfinished(row) and row.version == current.version:
-            yield Tolerated.PARTIAL_BACKUP.note(
+            yield Harmless.STATE.note(
                 f"the backup contains version {row.version} of {name}, whose update has not finished;"
                 " back up again after the update"
             )

@@ -210,6 +210,7 @@ def test_after_an_edit_no_path_gets_the_data_of_one_that_looks_alike(home: Home,
     assert "would lose access to its data" in deploy("/srv/nas/Кино:/a", *first[1:]).stderr
     moved = "/srv/nas/Кино:/e", "/srv/x/y-data:/f", "/srv/tv/shows:/g"
     assert "does not get the data that the app had at /a" in deploy(*moved).stderr
+    assert "previously had at /d, for the path /srv/tv-shows" in deploy(*moved).stderr
     said = deploy(*moved, options=["--without=volumes"]).stderr
     assert re.findall(r"now holds the data that web previously had at (/\w)", said) == ["/c", "/d"], said
     assert home.stratoswarm_ok("exec", "web", "--", "find", "/e", "/f", "-type", "f") == "/f/C\n"

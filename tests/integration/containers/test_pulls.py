@@ -305,5 +305,6 @@ def test_the_image_of_a_step_is_fetched_first_and_pulled_with_that_of_its_worklo
         hub.publish("step", "out", "second")
         assert (change("--pull"), step_said()) == ("update", "second")
         assert (change(), change("--pull")) == ("unchanged", "unchanged")
+        engine.pull(step)  # the tag on the node now means the second image
         world.stratoswarm_ok("update", "revert", "web")
         assert step_said() == "first"

@@ -430,9 +430,7 @@ def test_a_restore_that_waits_for_its_node_goes_on_under_the_next_coordinator(
     eventually(lambda: starts.read_text() == "nas\nnas\n", "one start on the restored data")
 
 
-def test_a_restore_during_which_the_leader_changes_says_so_and_works_the_second_time(
-    tmp_path: Path, folder: Path
-) -> None:
+def test_a_restore_that_has_not_committed_goes_on_under_the_next_leader(tmp_path: Path, folder: Path) -> None:
     with three(tmp_path) as world:
         nas = world.device("nas", token=world.token())
         world.device("mini", token=world.token("--allow", "device"), SWARM_FOLDERS=f"backups={folder}")
@@ -454,13 +452,8 @@ def test_a_restore_during_which_the_leader_changes_says_so_and_works_the_second_
             world.members[leader].kill()
         finally:
             nas.process.send_signal(signal.SIGCONT)
-        assert command.process.wait(90) != 0
-        assert "SWL-582" in command.output
+        assert command.process.wait(120) == 0, command.output
         (starts,) = (world.directory / "nas").glob("volumes/*/db.0.data/data/starts")
-        assert starts.read_text().startswith("nas\nnas\n")
-
-        world.leader(leader)
-        eventually(lambda: world.stratoswarm(*words, "--dry-run").returncode == 0, "both nodes connected")
-        world.stratoswarm_ok(*words)
+        eventually(lambda: starts.read_text() == "nas\nnas\n", "one start on the restored data")
         assert path.read_bytes() == backup
         assert node_of(world, "db") == ["nas"]

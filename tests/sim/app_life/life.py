@@ -84,6 +84,8 @@ class Life:
     def __init__(self) -> None:
         self.world: World
         self.file: dict[str, Part] = dict(FIRST_FILE)
+        #: The host folder in the file's ``x-backup``, if it has one.
+        self.backup_folder = ""
         self.states = [App()]
         self.backups: list[Backup] = []
         self.in_folder: Backup | None = None
@@ -127,7 +129,12 @@ class Life:
     def write_file(self, file: File) -> None:
         services = {name: _describe(name, part, waits="migrate" in file) for name, part in file.items()}
         volumes = {part.volume: {} for part in file.values() if part.volume}
-        text = json.dumps({"name": "shop", "services": services, "volumes": volumes})
+        backup = (
+            {"x-backup": {"folder": self.backup_folder, "schedule": "0 4 1 7 *"}}
+            if self.backup_folder
+            else {}
+        )
+        text = json.dumps({"name": "shop", "services": services, "volumes": volumes, **backup})
         (self.world.folder / "compose.yaml").write_text(text)
         self.story.append(f"# {' '.join(f'{name}={tuple(part)}' for name, part in file.items())}")
 
@@ -237,9 +244,9 @@ class Life:
     def recover(self) -> None:
         """Lose the app's node, recover from the folder, and let the node return."""
         with self._without_node() as name:
-            self._restore(
-                "recover", ("nodes", "recover", name, "--folder", "backups", "--yes"), self.in_folder
-            )
+            only = ("--app", "shop") * bool(self.strangers)  # these have no backups
+            words = ("nodes", "recover", name, "--folder", "backups", "--yes", *only)
+            self._restore("recover", words, self.in_folder)
         self._pending.append(Operation("return", ()))
         self.check()
 

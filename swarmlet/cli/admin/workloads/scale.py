@@ -109,8 +109,12 @@ def restart(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             item = api.workloads.restart(name)
         _follow(item, args, api, render)
 
-    code = with_each(args.workload, restart_workload, render)
-    apps = dict.fromkeys(item.spec.app for item in applications.members(args.app, api))
+    members = applications.members(args.app, api)
+    apps, covered = dict.fromkeys(item.spec.app for item in members), {item.workload_id for item in members}
+    names = [
+        name for name in args.workload if not covered or api.workloads.get(name).workload_id not in covered
+    ]
+    code = with_each(names, restart_workload, render)
     changes = {one.name: one for app in apps for one in api.deployments.restart(app).items}
     return max(code, _follow_changes(changes, args, api, render)) if changes else code
 

@@ -107,6 +107,7 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
         "volume_owners": Class.NEIGHBOUR,
         "omitted": Class.NEIGHBOUR,
         "unquoted": Class.NEIGHBOUR,
+        "confirmed": Class.NEIGHBOUR,
     },
     requests.MigrateRequest: {"node": Class.NODE},
     requests.MintRequest: {"replace": Class.NODE},

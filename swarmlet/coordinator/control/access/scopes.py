@@ -13,8 +13,7 @@ from typing import Any, Final, cast
 from msgspec.structs import replace as changed
 
 from swarmlet.coordinator.control.access.roles import Access
-from swarmlet.coordinator.control.context import Context, Services, Writer, no_notes
-from swarmlet.coordinator.control.operations import LockCheckingWriter
+from swarmlet.coordinator.control.context import Context, LockCheckingWriter, Services, Writer, no_notes
 from swarmlet.coordinator.feasibility.user_scopes import has_workload, restrict_workload
 from swarmlet.coordinator.host.own_address import KnownAddress
 from swarmlet.coordinator.mesh.hub import Hub
@@ -57,14 +56,12 @@ class Sections:
         """Return the context for a sender: that of the sender's section, or of the whole cluster."""
         whole, scope = self.whole, access.scope
         if not scope:
-            return Context(
-                whole, access, whole.store, LockCheckingWriter(whole.state_writer, whole, key), key
-            )
+            return Context.of_cluster(whole, access, key)
         if scope not in self._sections:
             section = Section(whole.cluster, scope)
             self._sections[scope] = section, _services(whole, section, scope)
         section, services = self._sections[scope]
-        writer = _Guarded(LockCheckingWriter(whole.state_writer, whole, key), section, scope)
+        writer = _Guarded(LockCheckingWriter(whole, key), section, scope)
         return Context(services, access, _EmptyStore(whole.store, section), writer, key)
 
     def _follow(self, _command: AnyCommand, result: Result) -> None:

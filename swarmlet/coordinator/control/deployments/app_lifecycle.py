@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.operations import Claim
 from swarmlet.coordinator.apps.records import Aim, Instance, Purpose
 from swarmlet.coordinator.apps.targets import compare
 from swarmlet.coordinator.control import lookup
@@ -91,12 +92,9 @@ def _list_starting(
 
 async def stop(context: Context, name: str) -> DeploymentView:
     """Stop all workloads of an application that have not ended, in one step. It can be started again."""
-    await _make_way(context, _workloads(context, name, "stop --app"))
-    cluster, rows = context.services.cluster, _workloads(context, name, "stop --app")
-    running = [row for row in rows if not is_over(cluster, row)]
-    refuse_offsite(context.access, (row.spec for row in running))
-    refuse_dashboard_proxy(context, [row.spec for row in running])
-    ids = tuple(row.workload_id for row in running)
+    await _make_way(context, _list_stopped(context, name))
+    cluster, rows = context.services.cluster, _list_stopped(context, name)
+    ids = tuple(row.workload_id for row in rows if not is_over(cluster, row))
     command = Deploy(
         at_ms=context.now_ms(), actor=context.actor, key=context.key, app=rows[0].spec.app, stop=ids
     )
@@ -109,6 +107,15 @@ async def stop(context: Context, name: str) -> DeploymentView:
         for row in stopped
     )
     return DeploymentView(app=command.app, items=tuple(items))
+
+
+def _list_stopped(context: Context, name: str) -> list[WorkloadRecord]:
+    """Return all workloads of an application, or refuse to stop it."""
+    rows = _workloads(context, name, "stop --app")
+    running = [row.spec for row in rows if not is_over(context.services.cluster, row)]
+    refuse_offsite(context.access, running)
+    refuse_dashboard_proxy(context, running)
+    return rows
 
 
 async def restart(context: Context, name: str) -> DeploymentView:
@@ -174,7 +181,7 @@ def make_removal(context: Context, rows: Sequence[WorkloadRecord]) -> Deploy:
 async def _make_way(context: Context, rows: Sequence[WorkloadRecord]) -> None:
     """Let an operation that holds some workloads end first; a restricted user cannot cancel one."""
     if not context.access.scope:
-        await context.services.transfers.jobs.make_way({row.spec.name for row in rows})
+        await context.services.transfers.jobs.make_way(Claim.of_rows(rows))
 
 
 def _workloads(context: Context, name: str, command: str) -> list[WorkloadRecord]:

@@ -177,6 +177,23 @@ def why_spread(cluster: ClusterState, app: str, joining: Collection[str]) -> str
     )
 
 
+def refuse_lost_order(cluster: ClusterState, request: DeployRequest, specs: Iterable[WorkloadSpec]) -> None:
+    """Refuse Compose services that wait for each other while their data keeps them on several nodes.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    apart = {spec.own_name for spec in specs if not spec.together}
+    asking = [one for one in request.workloads if one.together] if request.compose else []
+    waiting = sorted(one.name for one in asking if one.name in apart and one.together and one.together.after)
+    if waiting and (why := why_spread(cluster, request.app, [one.name for one in asking])):
+        detail, _, way = why.partition("; ")
+        raise invalid_request(
+            f"{detail}, so {few(waiting, 5)} would not wait for its  depends_on",
+            f"{way};  or, to start them in any order, add  x-together: false  at the top of the file",
+        )
+
+
 def refuse_limited_neighbours(cluster: ClusterState, app: str, own_names: Collection[str]) -> None:
     """Refuse to add workloads to an app of restricted users, unless the deployment replaces theirs.
 

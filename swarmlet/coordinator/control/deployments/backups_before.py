@@ -9,18 +9,19 @@ from typing import Final
 from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.definitions import exact_image
+from swarmlet.coordinator.apps.operations import Claim, Deployed, OperationKind
+from swarmlet.coordinator.apps.runner import Job
+from swarmlet.coordinator.control import operations
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.control.deployments import deploy
+from swarmlet.coordinator.control.deployments import deploy, plan_views
 from swarmlet.coordinator.control.deployments.differences import Difference
-from swarmlet.coordinator.control.deployments.plans import Plan
+from swarmlet.coordinator.control.deployments.plans import Occasion, Plan
 from swarmlet.coordinator.control.images.deployment_images import NEW
-from swarmlet.coordinator.control.transfers import start_job
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.safe_target import writes_data
 from swarmlet.coordinator.transfers import backups
 from swarmlet.coordinator.transfers.application_lookup import application_named, owners_by_node, volumes_on
-from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.working_versions import for_backup
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.backups import BackupRequest
@@ -32,6 +33,8 @@ from swarmlet.model.workload import WorkloadFields, ends_by_itself
 
 #: How many of these backups stay, apart from those of the schedule.
 _KEPT: Final = 3
+
+Task = DeployRequest
 
 
 async def apply(context: Context, request: DeployRequest) -> DeploymentView:
@@ -47,15 +50,14 @@ async def apply(context: Context, request: DeployRequest) -> DeploymentView:
     if policy is None:
         return await deploy.deploy(context, request)
     if request.dry_run:
-        view = await deploy.view_of(context, plan)
+        view = await plan_views.view_of(context, plan)
         note = Harmless.DETAIL.note(
             f"{request.app} will first be backed up to the host folder {policy.folder}"
         )
         return replace(view, warnings=(*view.warnings, note))
-    work = partial(_back_up_and_deploy, context, request, policy)
-    names = _list_names(context.services.cluster, request.app)
-    (begun,) = start_job(context, f"the deployment of {request.app}", names, work, can_cancel=True).items
-    return replace(await deploy.view_of(context, plan), transfer=begun.id)
+    name, claim = f"the deployment of {request.app}", _claim(context.services.cluster, request.app)
+    (begun,) = (await operations.begin(context, OperationKind.DEPLOY, name, request, claim)).items
+    return replace(await plan_views.view_of(context, plan), transfer=begun.id)
 
 
 def _list_known(context: Context, request: DeployRequest) -> Iterable[WorkloadFields]:
@@ -64,8 +66,8 @@ def _list_known(context: Context, request: DeployRequest) -> Iterable[WorkloadFi
     return (*members, *request.workloads) if members else ()
 
 
-def _list_names(cluster: ClusterState, app: str) -> list[str]:
-    return [row.spec.name for row in list_members(cluster, cluster.apps.find_instance(app))]
+def _claim(cluster: ClusterState, app: str) -> Claim:
+    return Claim.of_rows(list_members(cluster, cluster.apps.find_instance(app)))
 
 
 def find_policy(cluster: ClusterState, plan: Plan) -> BackupPolicy | None:
@@ -98,13 +100,17 @@ def _touches_data(cluster: ClusterState, diff: Difference) -> bool:
     return writes_data(cluster, spec) and exact_image(earlier) != exact_image(spec)
 
 
-async def _back_up_and_deploy(
-    context: Context, request: DeployRequest, policy: BackupPolicy, job: Job
-) -> None:
-    await _back_up(context, request.app, policy, job)
-    with job.past_cancelling():
-        view = await deploy.deploy(context, request)
-    job.view = replace(job.view, changes=view.items)
+async def run(context: Context, request: Task, job: Job) -> None:
+    """Back up an app, and then deploy it."""
+    if job.has_committed:
+        job.view = replace(job.view, changes=plan_views.list_deployed(context, request))
+    else:
+        if policy := find_policy(context.services.cluster, await deploy.planned(context, request)):
+            await _back_up(context, request.app, policy, job)
+        with job.past_cancelling():
+            commit = context.services.transfers.steps.seal_plan(job, Deployed())
+            view = await deploy.deploy(context, request, Occasion(operation=commit))
+        job.view = replace(job.view, changes=view.items)
     job.report("deploying")
 
 
@@ -116,11 +122,8 @@ async def back_up_first(context: Context, plan: Plan) -> None:
     """
     cluster, jobs, app = context.services.cluster, context.services.transfers.jobs, plan.request.app
     if policy := find_policy(cluster, plan):
-        work = partial(_back_up, context, app, policy)
-        job = jobs.start(
-            f"{app} pull {context.now_ms()}", f"the backup of {app}", _list_names(cluster, app), work
-        )
-        await jobs.ended(job)
+        job = jobs.add(f"{app} pull {context.now_ms()}", f"the backup of {app}", _claim(cluster, app))
+        await jobs.ended(jobs.launch(job, partial(_back_up, context, app, policy)))
         if job.view.code or not job.view.ended:
             raise error(Code.TRANSFER_FAILED, detail=job.view.stage)
 
@@ -133,7 +136,8 @@ async def _back_up(context: Context, app: str, policy: BackupPolicy, job: Job) -
         rows = list_members(cluster, cluster.apps.find_instance(app))
         return [(row.workload_id, row.rollout.newest, row.stopping) for row in rows]
 
-    before, request = look(), BackupRequest(folder=policy.folder, node=policy.node, keep=_KEPT)
+    # A service that is down must not keep out the deployment that mends it.
+    before, request = look(), BackupRequest(folder=policy.folder, node=policy.node, keep=_KEPT, partial=True)
     if application := application_named(cluster, app):
         try:
             written = await backups.back_up(

@@ -1,17 +1,16 @@
-"""Deploys several workloads at once: plans the changes, makes them, and shows them."""
+"""Deploys several workloads at once: plans the changes, and makes them."""
 
 from __future__ import annotations
 
 import secrets
 from collections import Counter
 from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, Sequence
-from typing import NamedTuple
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.definitions import may_pull
-from swarmlet.coordinator.apps.records import Aim, PullSchedule
+from swarmlet.coordinator.apps.records import Aim, PullSchedule, Purpose
 from swarmlet.coordinator.control.access.name_checks import permitted, refuse_offsite
 from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.access.roles import Role
@@ -29,29 +28,29 @@ from swarmlet.coordinator.control.deployments import (
 from swarmlet.coordinator.control.deployments.applications import (
     Layout,
     lay_out,
-    limited_neighbours,
     pool_of,
     refuse_limited_neighbours,
+    refuse_lost_order,
     seat_for,
-    why_spread,
 )
 from swarmlet.coordinator.control.deployments.compose_placement import place_app
+from swarmlet.coordinator.control.deployments.deleted_files import check_deletions
 from swarmlet.coordinator.control.deployments.dependents import with_dependents
 from swarmlet.coordinator.control.deployments.differences import (
     Difference,
-    changed_fields,
     differences,
-    left_volumes,
 )
 from swarmlet.coordinator.control.deployments.host_changes import (
     host_warnings,
     in_place_warnings,
+    refuse_foreign_data,
     refuse_new_privileges,
     refuse_other_kind,
     refuse_subnets,
     refuse_unpinned_volumes,
 )
 from swarmlet.coordinator.control.deployments.job_runs import decide_jobs
+from swarmlet.coordinator.control.deployments.plan_views import show_dry_run, view_of
 from swarmlet.coordinator.control.deployments.plans import Occasion, Plan
 from swarmlet.coordinator.control.deployments.resuming import list_resumed
 from swarmlet.coordinator.control.deployments.store_command import make_command, steer_of
@@ -59,38 +58,26 @@ from swarmlet.coordinator.control.deployments.unasked_changes import (
     keep_finished_jobs,
     spell_variables,
 )
-from swarmlet.coordinator.control.deployments.writable_files import warn_of_writable_files
-from swarmlet.coordinator.control.domains import domains_of
 from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.images.deployment_images import NEW, errands_of, fetched, note
 from swarmlet.coordinator.control.images.image_survey import PullTask
 from swarmlet.coordinator.control.images.pushed import with_image
 from swarmlet.coordinator.control.secrets import refuse_unset, with_secrets
 from swarmlet.coordinator.control.workloads.submissions import lost_image, refuse_hidden_name, submitted_spec
-from swarmlet.coordinator.feasibility.facts import Demand, demand_of
-from swarmlet.coordinator.feasibility.filters import barred, refuse
 from swarmlet.coordinator.host import time_zones
-from swarmlet.coordinator.scheduling.candidates import Candidates
-from swarmlet.coordinator.scheduling.colocation import AppPlacement
-from swarmlet.coordinator.scheduling.node_pool import NodePool
-from swarmlet.coordinator.scheduling.pending_reasons import last_resort, remedy
-from swarmlet.coordinator.scheduling.shared_volumes import rows_of, why_split
-from swarmlet.coordinator.scheduling.updates.application_order import describe_order
-from swarmlet.coordinator.scheduling.updates.update_window import wait_of
-from swarmlet.coordinator.scheduling.volume_affinity import home_of, why_not
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_members
-from swarmlet.coordinator.state.names import is_over, shown_name
-from swarmlet.coordinator.state.workload_status import ALREADY_DONE, has_failed_update
+from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.workload_status import has_failed_update
 from swarmlet.coordinator.store.results import LostRaceError
 from swarmlet.coordinator.store.work_commands import Deploy, Steer
-from swarmlet.coordinator.transfers.destinations import folder_warnings, refuse_uncopied_schedules
+from swarmlet.coordinator.transfers.destinations import refuse_uncopied_schedules
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.manifests.deploy_file.backups import disagreements
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model import cron
-from swarmlet.model.deployment_view import KEEPS_VERSION, Change, ChangeView, DeploymentView, FetchLine
+from swarmlet.model.deployment_view import KEEPS_VERSION, Change, DeploymentView, FetchLine
 from swarmlet.model.names import few
 from swarmlet.model.pulls import Finding
 from swarmlet.model.records import WorkloadRecord
@@ -98,16 +85,13 @@ from swarmlet.model.requests import (
     DeployRequest,
 )
 from swarmlet.model.rollout import Phase
-from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import FolderCopy
-from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
-from swarmlet.model.workload import WorkloadSpec, privileges_of
+from swarmlet.model.warning_classes import Harmless, WarningText
+from swarmlet.model.workload import WorkloadSpec
 from swarmlet.model.workload_requests import SubmitRequest
 
 #: Tries of a decision while the scheduler changes the same workload.
 TRIES = 5
-#: Most replicas for which a dry run looks for a node.
-_SHOWN = 1000
 _BY_USER = Occasion()
 
 
@@ -155,7 +139,9 @@ async def planned(
     """
     ids, cluster = [secrets.token_hex(8) for _ in request.workloads], context.services.cluster
     aim = occasion.aim
-    if occasion == _BY_USER and not context.access.scope:  # a restricted user may deploy no schedule
+    if (
+        occasion._replace(operation=UNSET) == _BY_USER and not context.access.scope
+    ):  # a restricted user may deploy no schedule
         request, aim = backup_schedules.keep_own(cluster, request, aim)
     requested = _specs(request, ids)
     refuse_privileged(context, (), request.app)  # also if it only prunes
@@ -169,7 +155,10 @@ async def planned(
         refuse_limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
     if not request.privileged:
         refuse_new_privileges(cluster, request.app, completed)
-    warnings += tuple(dict.fromkeys(in_place_warnings(cluster, request.app, completed)))
+    is_by_user = occasion.stored is None and aim.purpose is Purpose.DEPLOY
+    warnings += tuple(
+        dict.fromkeys(in_place_warnings(cluster, request.app, completed, is_by_user=is_by_user))
+    )
     warnings += tuple(host_names.doubled(request.app, completed))
     warnings += tuple(domain_claims.misspelt_endings(completed))
     warnings += () if request.prune else tuple(domain_claims.closed_paths(cluster, request.app, completed))
@@ -186,6 +175,10 @@ async def planned(
     old_pins.refuse(cluster, diffs)
     refuse_uncopied_schedules(cluster, specs)
     refuse_unpinned_volumes(cluster, specs)
+    if is_by_user:
+        refuse_foreign_data(specs)
+        refuse_lost_order(cluster, request, specs)
+        warnings += await check_deletions(context, request, diffs)
     volume_users.refuse_split(cluster, () if occasion.is_held else specs)
     refuse_offsite(context.access, (diff.spec for diff in diffs))  # also those that it would prune
     warnings += tuple(host_names.still_connected(cluster, diffs))
@@ -209,6 +202,7 @@ async def planned(
         copies=copies,
         resumed=await list_resumed(context, diffs, by_name, occasion),
         inherited=frozenset(jobs.inherited),
+        nodes=_choose_nodes(cluster, request, diffs) if request.confirmed else {},
         occasion=occasion._replace(aim=aim),
     )
 
@@ -251,6 +245,14 @@ def _with_leaving(
     return [*(diff for diff in diffs if diff.spec.own_name not in leaving), *leaving.values()]
 
 
+def _choose_nodes(
+    cluster: ClusterState, request: DeployRequest, diffs: Sequence[Difference]
+) -> dict[str, str]:
+    from swarmlet.coordinator.control.deployments import confirmed_nodes  # noqa: PLC0415 - for the dashboard
+
+    return confirmed_nodes.choose_nodes(cluster, request, diffs)
+
+
 def _copies(
     context: Context, request: DeployRequest, specs: Sequence[WorkloadSpec]
 ) -> dict[str, list[FolderCopy]]:
@@ -265,26 +267,6 @@ def _copies(
     return folder_copies.by_node(context.services.cluster, request.app, specs, request.copies or ())
 
 
-async def view_of(context: Context, plan: Plan) -> DeploymentView:
-    """Return the changes that a plan has made; for a dry run, those that it would make."""
-    if plan.request.dry_run:
-        view = await _dry_run_view(context, plan.request, plan.diffs)
-    else:
-        view = _deployment_view(context, plan.request, plan.diffs, plan.ids)
-    items = (_as_planned(plan, item, diff.spec) for item, diff in zip(view.items, plan.diffs, strict=True))
-    return replace(view, items=tuple(items), warnings=(*view.warnings, *plan.warnings))
-
-
-def _as_planned(plan: Plan, item: ChangeView, spec: WorkloadSpec) -> ChangeView:
-    """Return the change of a new workload as users see it: a done job stays, a changed service is updated."""
-    if spec.name in plan.inherited:
-        return replace(item, change=Change.UNCHANGED, detail=ALREADY_DONE, nodes={}, reason="", remedy="")
-    if (resumed := plan.resumed.get(spec.name)) and resumed.base:
-        changes = dict.fromkeys((*changed_fields(resumed.base, spec), "starts again"))
-        return replace(item, change=Change.UPDATE, detail=", ".join(changes))
-    return item
-
-
 async def try_workload(context: Context, workload: SubmitRequest) -> DeploymentView:
     """Show where a workload would run."""
     spec, whole = (
@@ -295,7 +277,7 @@ async def try_workload(context: Context, workload: SubmitRequest) -> DeploymentV
     if any(row.spec.name == spec.name and not is_over(whole, row) for row in whole.workloads.values()):
         raise error(Code.NAME_TAKEN, name=spec.name)
     request = DeployRequest(workloads=(workload,), dry_run=True)
-    return await _dry_run_view(context, request, [Difference(Change.CREATE, spec)])
+    return await show_dry_run(context, request, [Difference(Change.CREATE, spec)])
 
 
 async def enact(context: Context, plan: Plan) -> None:
@@ -317,12 +299,16 @@ async def enact(context: Context, plan: Plan) -> None:
     if schedules := tuple(backup_schedules.adjustments(request, diffs, _every(request))):
         first = Deploy(at_ms=now_ms, actor=context.actor, app=request.app, adjust=schedules)
         await context.writer.apply(first)
-    updated = [*noted(Change.UPDATE)]
+    steps = plan.found if context.services.cluster.keeps_apps else ()
+    updated = [(row, pull_rules.note_steps(spec, steps)) for row, spec in noted(Change.UPDATE)]
     await note(context, request.app, updated)
     listening = await context.services.check_ports([row.workload_id for row, _ in updated])
     command = make_command(context, plan, listening)
     changes_records = command.source or (command.aim and replace(command.aim, unproven={}) != Aim())
-    if _changes(diffs) or plan.steer or plan.released or changes_records or command.operation:
+    apps = context.services.cluster.apps
+    instance = apps.instances.get(apps.find_instance(request.app))
+    ends_setback = instance and instance.setback
+    if _changes(diffs) or ends_setback or plan.steer or plan.released or changes_records or command.operation:
         await context.writer.apply(command)
     await note(context, request.app, noted(*KEEPS_VERSION))
 
@@ -488,153 +474,3 @@ def _specs(request: DeployRequest, ids: list[str], *, is_new: bool = False) -> l
     if faults:
         raise invalid_request("; ".join(dict.fromkeys(faults)), "fix that and deploy again")
     return specs
-
-
-# ---- the answer
-
-
-def _deployment_view(
-    context: Context, request: DeployRequest, diffs: Sequence[Difference], ids: dict[str, str]
-) -> DeploymentView:
-    cluster, trial = context.services.cluster, None
-    if request.dry_run:
-        pool = pool_of(cluster)
-        trial = Trial(pool, seat_for(cluster, pool, request.app, [diff.spec for diff in diffs]))
-    spread = why_spread(cluster, request.app, [item.name for item in request.workloads if item.together])
-    backups = folder_warnings(
-        cluster, request.app or "this workload", (one.backup or None for one in request.workloads)
-    )
-    # A section has no people, so limited people get no such warning.
-    others = limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
-    files = warn_of_writable_files(cluster, diffs)
-    split = why_split(cluster, rows_of(cluster, cluster.apps.find_instance(request.app)))
-    apart = map(Tolerated.OTHER_VOLUME.note, filter(None, (spread, split)))
-    return DeploymentView(
-        app=request.app,
-        items=tuple(_change_view(context, diff, diffs, ids, trial) for diff in diffs),
-        dry_run=request.dry_run,
-        warnings=(*backups, *apart, *files, *(() if request.prune else others)),
-    )
-
-
-async def _dry_run_view(
-    context: Context, request: DeployRequest, diffs: Sequence[Difference]
-) -> DeploymentView:
-    """Return the changes of a dry run, with all that they expose, and the ports that would not open."""
-    from swarmlet.coordinator.control.deployments.exposing import Survey  # noqa: PLC0415 - for dry runs alone
-
-    view, services = _deployment_view(context, request, diffs, {}), context.services
-    survey = Survey(services)
-    items = [
-        item
-        if item.change in {Change.GONE, Change.REMOVE}
-        else replace(
-            item,
-            unserved=await services.publishing.unavailable(diff.spec),
-            domains=domains_of(services).foreseen(diff.spec) if diff.spec.domains else {},
-            exposes=survey.of(diff, item.nodes),
-        )
-        for item, diff in zip(view.items, diffs, strict=True)
-    ]
-    return replace(view, items=tuple(items))
-
-
-class Trial(NamedTuple):
-    """The nodes as a dry run would leave them, and the node of the application."""
-
-    pool: NodePool
-    seat: AppPlacement | None
-
-
-def _change_view(
-    context: Context, diff: Difference, diffs: Sequence[Difference], ids: dict[str, str], trial: Trial | None
-) -> ChangeView:
-    """Return the change of one workload; with a ``trial``, also the nodes for its new replicas."""
-    is_new = diff.change in {Change.CREATE, Change.REPLACE}
-    workload_id = ids.get(diff.spec.name, "") if is_new else "" if diff.row is None else diff.row.workload_id
-    cluster = context.services.cluster
-    row = cluster.workloads.get(workload_id)
-    next_version = None if row is None else cluster.next_version(workload_id)
-    places, reason = (
-        ({}, "") if trial is None or not _starts_replicas(diff) else _places(context, diff, trial)
-    )
-    wait = (
-        wait_of(diff.spec.update, context.services.clock.wall_ms()) if diff.change is Change.UPDATE else None
-    )
-    return ChangeView(
-        name=shown_name(cluster, diff.spec),
-        change=diff.change,
-        detail=diff.detail if wait is None else f"{diff.detail}; {wait.reason}",
-        workload_id=workload_id,
-        version=0 if row is None else (next_version or row).version,
-        order=describe_order(cluster, diff, diffs),
-        nodes=places,
-        reason=reason,
-        remedy=_remedy(cluster, diff.spec) if reason and not places else "",
-        left_volumes=() if diff.row is None else left_volumes(diff.row.spec, diff.spec),
-        privileges=() if diff.change is Change.REMOVE else privileges_of(diff.spec),
-    )
-
-
-def _remedy(cluster: ClusterState, spec: WorkloadSpec) -> str:
-    """Return the advice for a workload that no node takes."""
-    demand = demand_of(spec)
-    advice = remedy(cluster, demand, in_file=bool(spec.app)) or last_resort(cluster, demand)
-    has_limits = spec.pod and (demand.resources.cpu or demand.resources.memory_mb)
-    return (
-        f"{advice}; if the workload's limits are too high, deploy it with  --without limits"
-        if has_limits
-        else advice
-    )
-
-
-def _starts_replicas(diff: Difference) -> bool:
-    return diff.change in {*NEW, Change.SCALE}
-
-
-def _places(context: Context, diff: Difference, trial: Trial) -> tuple[dict[str, int], str]:
-    """Return the number of new replicas for each node, and why the other replicas would wait."""
-    if diff.spec.mode is Mode.DAEMON:
-        names = _fitting_nodes(context.services.cluster, demand_of(diff.spec))
-        return dict.fromkeys(names, 1), "" if names else "no node fits"
-    is_scaled = diff.change is Change.SCALE and diff.row is not None
-    new_replicas = min(diff.spec.replicas - (diff.row.wanted if is_scaled and diff.row else 0), _SHOWN)
-    row = diff.row or WorkloadRecord("", diff.spec, 0, "", stopping=False, pending_reason="")
-    return _placed(context.services.cluster, replace(row, spec=diff.spec), new_replicas, trial)
-
-
-def _fitting_nodes(cluster: ClusterState, demand: Demand) -> list[str]:
-    """Return the names of the nodes that can run a replica now."""
-    members = ((node, cluster.groups.find(uid)) for uid, node in cluster.nodes.items())
-    return sorted(
-        node.name
-        for node, member in members
-        if member is not None and refuse(demand, node, member[1].facts, member[1].usage) is None
-    )
-
-
-def _placed(
-    cluster: ClusterState, workload: WorkloadRecord, new_replicas: int, trial: Trial
-) -> tuple[dict[str, int], str]:
-    """Place new replicas in a trial; return their number for each node, and why the others would wait."""
-    demand = demand_of(workload.spec)
-    candidates, placed = Candidates(demand, trial.pool, {}), Counter[str]()
-    seat = trial.seat if workload.spec.together else None
-    for replica in range(new_replicas):
-        if home := home_of(cluster, workload, replica):
-            member = cluster.groups.find(home.node_uid)
-            obstacle = None if member is None else barred(demand, member[1].facts)
-            if obstacle is not None:
-                return dict(placed), why_not(workload, home, obstacle).reason
-            placed[home.name] += 1  # this node may have room only after the old copy ends
-        elif seat is not None:
-            if seat.node is None or not candidates.place_on(seat.node.node_uid):
-                refusal = seat.node and candidates.refusal(seat.node.node_uid)
-                return dict(placed), seat.why_not(refusal or None).reason
-            placed[seat.node.name] += 1
-        elif pick := candidates.place_best(table=0):
-            placed[pick.name] += 1
-        else:
-            break
-    candidates.settle()
-    return dict(placed), candidates.refused.summary() if placed.total() < new_replicas else ""

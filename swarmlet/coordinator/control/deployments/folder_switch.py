@@ -2,27 +2,28 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.operations import Claim, Deployed, OperationKind
+from swarmlet.coordinator.apps.runner import Job
+from swarmlet.coordinator.control import operations
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.control.deployments import deploy, folder_copies
+from swarmlet.coordinator.control.deployments import deploy, folder_copies, plan_views
 from swarmlet.coordinator.control.deployments.plans import Occasion, Plan
-from swarmlet.coordinator.control.transfers import record, start_job
+from swarmlet.coordinator.control.transfers import record
 from swarmlet.coordinator.state.names import oldest_first
-from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.errors import invalid_request
 from swarmlet.link.stream_targets import FolderCopiesTarget, FoldersCopied
 from swarmlet.model.backups import TransferList
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.warning_classes import Tolerated
+
+Task = DeployRequest
 
 
 async def begin(context: Context, request: DeployRequest) -> TransferList:
     """Begin a deployment with copies, or raise its refusal before anything stops."""
-    if repeated := context.services.transfers.jobs.find(context.key):
-        return TransferList(items=(repeated.view,))
+    if repeated := await operations.find_repeated(context):
+        return repeated
     if request.dry_run or not request.copies:
         raise invalid_request(
             "this request has no volumes to copy", "send the request to  POST /v1/deployments"
@@ -30,13 +31,21 @@ async def begin(context: Context, request: DeployRequest) -> TransferList:
     deploy.refuse_unknown_volumes(request)
     plan = await deploy.planned(context, request)
     await record(context, request.app, "deploy --use-shared")
-    names = {row.spec.name for row in oldest_first(context.services.cluster, request.app)}
-    work = partial(_switch, context, plan)
-    return start_job(context, f"the copy of the data of {request.app}", names, work)
+    claim = Claim.of_rows(oldest_first(context.services.cluster, request.app))
+    name, task = f"the copy of the data of {request.app}", replace(plan.request, found=tuple(plan.found))
+    return await operations.begin(context, OperationKind.USE_SHARED, name, task, claim)
+
+
+async def run(context: Context, request: Task, job: Job) -> None:
+    """Copy and deploy while nothing of the app runs. After a failure it goes on with its volumes."""
+    if job.has_committed:
+        job.view = replace(job.view, changes=plan_views.list_deployed(context, request))
+    else:
+        await _switch(context, await deploy.planned(context, request), job)
+    job.report("the app now uses the host folders")
 
 
 async def _switch(context: Context, plan: Plan, job: Job) -> None:
-    """Copy and deploy while nothing of the app runs. After a failure it goes on with its volumes."""
     steps, cluster, request = context.services.transfers.steps, context.services.cluster, plan.request
     rows = oldest_first(cluster, request.app)
     replicas = [(row.workload_id, number) for row in rows for number in row.numbers]
@@ -48,10 +57,11 @@ async def _switch(context: Context, plan: Plan, job: Job) -> None:
             copied = await steps.ask(node_uid, FolderCopiesTarget(tuple(copies)), FoldersCopied)
             if copied.conflicts:
                 raise folder_copies.conflict_refusal(node, copied.conflicts)
-            job.warn(*(Tolerated.INEXACT_RESTORE.note(f"the copy lacks {loss}") for loss in copied.losses))
+            job.lack((f"the copy lacks {loss}" for loss in copied.losses), is_accepted=False)
             for copy in copies:
                 job.note(f"copied the volume {copy.volume} into {copy.host_path} on {node}")
-        view = await deploy.deploy(context, replace(request, found=tuple(plan.found)), Occasion(is_held=True))
+        commit = steps.seal_plan(job, Deployed())
+        occasion = Occasion(is_held=True, operation=commit and replace(commit, holds=None))
+        view = await deploy.deploy(context, request, occasion)
     job.warn(*view.warnings)
     job.view = replace(job.view, changes=view.items)
-    job.report("the app now uses the host folders")

@@ -11,17 +11,17 @@ from swarmlet.coordinator.feasibility.filters import unmet
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_latest
 from swarmlet.coordinator.state.names import is_over
+from swarmlet.coordinator.state.volume_owners import name_volume
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.agent_facts import MAPS_ROOT, PRIVILEGED
-from swarmlet.model.deployment_view import Change
-from swarmlet.model.in_place import sources_of, why_not_backed_up, why_not_copied
+from swarmlet.model.in_place import list_foreign_data, sources_of, why_not_copied
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import describe_other_kind, key_of
-from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec, host_access, privileges_of
 
 
@@ -92,19 +92,16 @@ def host_warnings(
         folders = {from_root(folder.path): folder for folder in spec.folders or () if not folder.source}
         before = row or earlier.get(spec.name)
         if before and change in NEW:
-            yield from map(Tolerated.OTHER_VOLUME.note, left_folders(before.spec, spec))
+            yield from map(Harmless.AS_ORIGINAL.note, left_folders(before.spec, spec))
         for volume in before.spec.volumes if before else ():
             key = key_of(spec, 0, volume)
             is_left = key not in copied and (row or cluster.homes.copies(key))
             if is_left and (folder := folders.get(from_root(volume.path))):
-                yield Tolerated.OTHER_VOLUME.note(
+                yield Harmless.AS_WRITTEN.note(
                     f"{spec.own_name} now mounts the host folder {folder.host_path or folder.name} at"
                     f" {folder.path}. The data that it wrote to that path stays in the volume"
                     f" {volume.name}, and is not copied"
                 )
-    specs = [diff.spec for diff in diffs if diff.change is not Change.REMOVE]
-    if any(spec.backup for spec in specs):
-        yield from _warn_of_folders(specs)
     if any(host_access(diff.spec) for diff in diffs):
         whole = cluster.whole
         allowing = [agent.facts for agent in whole.agents.values() if PRIVILEGED in agent.facts]
@@ -115,29 +112,52 @@ def host_warnings(
             )
 
 
-def _warn_of_folders(specs: Sequence[WorkloadSpec]) -> Iterator[WarningText]:
-    if warning := why_not_backed_up(specs):
-        yield Tolerated.HOST_FOLDERS.note(warning)
+def refuse_foreign_data(specs: Sequence[WorkloadSpec]) -> None:
+    """Refuse backups into a folder while the app writes data that they cannot have, and do not exclude.
+
+    Raises:
+        SwarmletError: ``SWL-608``.
+    """
+    if any(spec.backup and spec.backup.folder for spec in specs) and (names := list_foreign_data(specs)):
+        raise invalid_request(
+            f"backups cannot include what the app writes to {few(names, 5)}",
+            f"back that up with another tool, and add  exclude: [{', '.join(names)}]  to  x-backup",
+        )
 
 
 def in_place_warnings(
-    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]
+    cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec], *, is_by_user: bool
 ) -> Iterator[WarningText]:
     """Yield where data stays behind, and what backups lack from this deployment on.
 
     Raises:
-        SwarmletError: ``SWL-608``: a service that runs would go on with other data than it has written.
+        SwarmletError: ``SWL-608``: a service would go on with other data than it has written.
     """
     rows = {row.spec.name: row for row in list_latest(cluster, cluster.apps.find_instance(app))}
     is_first = sources_of(specs) != sources_of(row.spec for row in rows.values())
-    if (is_first or any(spec.backup for spec in specs)) and (warning := why_not_copied(specs)):
-        yield Tolerated.HOST_FOLDERS.note(warning)
+    if is_first and (warning := why_not_copied(specs)):
+        yield Harmless.AS_WRITTEN.note(warning)
     for spec in (spec for spec in specs if spec.name in rows):
         row = rows[spec.name]
         for change, way in _changes(row.spec, spec):
             if not (row.stopping or is_over(cluster, row)):
                 raise invalid_request(change, f"{way}  stratoswarm stop --app {app}  and deploy again")
-            yield Tolerated.OTHER_VOLUME.note(change)
+            yield Harmless.KEEPS_MORE.note(change)
+        if is_by_user:
+            _refuse_stale_volumes(cluster, row.spec, spec)
+
+
+def _refuse_stale_volumes(cluster: ClusterState, before: WorkloadSpec, after: WorkloadSpec) -> None:
+    """Refuse to go from a folder in place to a volume that is left from the time before that folder."""
+    for _, source, name in _pairs(before, after):
+        key = next(key_of(after, 0, volume) for volume in after.volumes if volume.name == name)
+        if cluster.homes.copies(key):
+            raise invalid_request(
+                f"without --in-place, {after.own_name} would get the older data in the volume {name}, and not"
+                f" that in {source}",
+                f"add --in-place. Or, to get a copy of the folder, run  stratoswarm volume rm"
+                f" {name_volume(cluster, key)}  and deploy again",
+            )
 
 
 def _changes(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[tuple[str, str]]:
@@ -146,7 +166,7 @@ def _changes(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[tuple[str, s
     for path, source, volume in _pairs(before, after):
         change = (
             f"{name} mounted {source} directly, but without --in-place, {path} becomes the volume {volume},"
-            " which holds a copy of that folder or data from an earlier deployment"
+            " which begins as a copy of that folder"
         )
         yield change, "add --in-place. Or, to switch to the volume, run"
     for _, source, volume in _pairs(after, before):
@@ -183,16 +203,13 @@ def left_folders(before: WorkloadSpec, after: WorkloadSpec) -> Iterator[str]:
 
 
 def restore_warnings(cluster: ClusterState, app: str, specs: Sequence[WorkloadSpec]) -> Iterator[WarningText]:
-    """Yield the host folders that a restore lacks or takes away, and the privileges that it adds."""
-    yield from _warn_of_folders(specs)
-    for spec, new in _new_privileges(cluster, app, specs):
-        yield Tolerated.INEXACT_RESTORE.note(
-            f"this backup gives {spec.own_name} access to its node, which amounts to root: {few(new, 8)}"
-        )
+    """Yield the host folders and external volumes whose files a restore leaves as they are."""
+    if names := list_foreign_data(specs):
+        yield Harmless.KEEPS_MORE.note(f"the backup does not contain {few(names, 5)}, which stays as it is")
     now = {row.spec.name: row.spec for row in list_latest(cluster, cluster.apps.find_instance(app))}
     for spec in specs:
         for sentence in left_folders(now.get(spec.name, spec), spec):
-            yield Tolerated.INEXACT_RESTORE.note(
+            yield Harmless.KEEPS_MORE.note(
                 f"this backup is from before the switch to a host folder, so {sentence}"
             )
 

@@ -64,6 +64,7 @@ class Plan(NamedTuple):
         copies: The volumes to copy into shared folders first, by the uids of their nodes.
         resumed: The new workloads that go on from stopped ones, by their names.
         inherited: The names of the new workloads whose work is in the data already, and that do not run.
+        nodes: The uid of the node on which a new workload has to begin, by its name.
         occasion: Why it is made; its aim has the jobs whose results are gone.
     """
 
@@ -77,4 +78,5 @@ class Plan(NamedTuple):
     copies: Mapping[str, Sequence[FolderCopy]] = MappingProxyType({})
     resumed: Mapping[str, Resumed] = MappingProxyType({})
     inherited: frozenset[str] = frozenset()
+    nodes: Mapping[str, str] = MappingProxyType({})
     occasion: Occasion = Occasion()

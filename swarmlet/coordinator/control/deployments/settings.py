@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.records import Aim
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.control.deployments import deploy
+from swarmlet.coordinator.control.deployments import deploy, plan_views
 from swarmlet.coordinator.control.deployments.differences import Difference, changed_fields
 from swarmlet.coordinator.control.deployments.plans import Occasion, Plan
 from swarmlet.coordinator.control.deployments.stored_requests import deployed, stored_request
@@ -56,4 +56,4 @@ async def _deploy(
     request = replace(plan.request, dry_run=request.dry_run)
     plan = Plan(request, diffs, plan.ids, plan.found, plan.warnings, occasion=occasion)
     await deploy.enact(context, plan)
-    return await deploy.view_of(context, plan)
+    return await plan_views.view_of(context, plan)

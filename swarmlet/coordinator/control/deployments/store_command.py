@@ -45,7 +45,7 @@ def make_command(context: Context, plan: Plan, listening: set[str]) -> Deploy:
         stored = sealer.stored(spec)
         if change in {Change.CREATE, Change.REPLACE}:
             new, *following = _list_first_versions(cluster, plan, spec)
-            submit.append(new)
+            submit.append(replace(new, node_uid=plan.nodes.get(spec.name, "")))
             update += following
         elif change is Change.UPDATE and row is not None:
             update.append(_make_version(cluster, plan, row, spec, listening, now_ms))

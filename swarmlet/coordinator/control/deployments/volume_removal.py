@@ -3,29 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 
 import msgspec
 from msgspec.structs import replace
 
-from swarmlet.coordinator.apps.operations import Operation, OperationKind
-from swarmlet.coordinator.control import volumes
+from swarmlet.coordinator.apps.operations import Claim, OperationKind
+from swarmlet.coordinator.apps.runner import Job
+from swarmlet.coordinator.control import operations, volumes
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import app_lifecycle
-from swarmlet.coordinator.control.transfers import start_job
-from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.errors import Code, SwarmletError, usage_error
 from swarmlet.model.backups import TransferList
 from swarmlet.model.volume_list import VolumeView
 
 
-class _Plan(msgspec.Struct, frozen=True):
+class Task(msgspec.Struct, frozen=True):
     """The app whose volumes go; without one, the workload with this ``name``."""
 
     app: str
     name: str
 
     def has(self, volume: VolumeView) -> bool:
+        """Return whether a volume goes."""
         return volume.app == self.app and bool(self.app or volume.workload == self.name)
 
 
@@ -35,12 +34,11 @@ async def begin(context: Context, name: str) -> TransferList:
     Raises:
         SwarmletError: A node with one of them does not answer. Its copy would become the app's data.
     """
-    jobs = context.services.transfers.jobs
-    if repeated := jobs.find(context.key):
-        return TransferList(items=(repeated.view,))
+    if repeated := await operations.find_repeated(context):
+        return repeated
     rows = app_lifecycle.list_removed(context, name[:255])
-    plan, names = _Plan(rows[0].spec.app, rows[0].spec.name), {row.spec.name for row in rows}
-    title, listed = plan.app or plan.name, await volumes.listing(context)
+    plan, claim = Task(rows[0].spec.app, rows[0].spec.name), Claim.of_rows(rows)
+    title, listed = plan.app or plan.name, await volumes.ask_nodes(context)
     for away in (one.node for one in listed.items if plan.has(one) and not one.lost):
         if away in listed.silent:
             raise usage_error(
@@ -48,32 +46,29 @@ async def begin(context: Context, name: str) -> TransferList:
                 f"start {away}; if it is lost, first run  stratoswarm rm {title}  and then,"
                 f" as an administrator,  stratoswarm nodes rm {away}",
             )
-    await jobs.make_way(names, cancels=True)
-    return start_job(context, f"the removal of {title}", names, partial(_remove, context, plan))
+    await context.services.transfers.jobs.make_way(claim, cancels=True)
+    return await operations.begin(context, OperationKind.REMOVE, f"the removal of {title}", plan, claim)
 
 
-async def _remove(context: Context, plan: _Plan, job: Job) -> None:
+async def run(context: Context, plan: Task, job: Job) -> None:
+    """Remove an app, unless an earlier leader has, and then delete its volumes."""
     steps, title = context.services.transfers.steps, plan.app or plan.name
-    rows = app_lifecycle.list_removed(context, title)
-    job.report(f"stopping {title}")
-    steps.hold(job, [row.workload_id for row in rows], "its data is being deleted")
-    record = steps.make_commit(job, OperationKind.REMOVE, context.actor, plan)
-    await context.writer.apply(replace(app_lifecycle.make_removal(context, rows), operation=record))
+    if not job.has_committed:
+        rows = app_lifecycle.list_removed(context, title)
+        job.report(f"stopping {title}")
+        steps.hold(job, [row.workload_id for row in rows], "its data is being deleted")
+        removal = app_lifecycle.make_removal(context, rows)
+        await context.writer.apply(replace(removal, operation=steps.seal_plan(job, plan)))
     await _delete_volumes(context, plan, job)
 
 
-async def resume(context: Context, stored: Operation, job: Job) -> None:
-    """Go on with the removal that an earlier leader has begun."""
-    await _delete_volumes(context, context.services.transfers.steps.read_plan(stored, _Plan), job)
-
-
-async def _delete_volumes(context: Context, plan: _Plan, job: Job) -> None:
+async def _delete_volumes(context: Context, plan: Task, job: Job) -> None:
     """Delete the volumes of a removed app once it has ended; wait for nodes that are away."""
     steps, cluster = context.services.transfers.steps, context.services.cluster
     await context.services.remove_objects(context, plan.app)
     await steps.stop([(key, number) for key in job.holds or () for number in cluster.latest(key)])
     while True:
-        own = [one for one in (await volumes.listing(context)).items if plan.has(one)]
+        own = [one for one in (await volumes.ask_nodes(context)).items if plan.has(one)]
         if not (away := await _delete_listed(context, own)):
             break
         await steps.wait_for_node(job, away, "cancelling keeps the volumes that are left")

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.apps.definitions import has_tag, may_pull
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_latest
+from swarmlet.coordinator.state.job_results import find_done
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.rendering import find_pulls
 from swarmlet.model.membership import NodeState
@@ -73,16 +74,23 @@ def carried(
     rows = (*list_latest(cluster, cluster.apps.find_instance(app)), *alone.values())
     earlier = {row.spec.own_name: latest_spec(cluster, row) for row in rows}
     every = find_pulls(cluster, cluster.apps.find_instance(app)) if every is None and app else every
+    instance = cluster.apps.instances.get(cluster.apps.find_instance(app))
     for spec in specs:
-        before = earlier.get(spec.own_name)
+        before, run = earlier.get(spec.own_name), find_done(cluster, instance, spec.own_name)
+        if before and run and before.image != spec.image == run.spec.image:
+            before = run.spec  # a later run of this job has failed, with another image
         pulled = (before and before.pulled) or Pulled()
         steps = {name: pulled.steps[name] for name in _tagged_steps(spec) if before and name in pulled.steps}
+        late = {name: pulled.late_steps[name] for name in _tagged_steps(spec) if name in pulled.late_steps}
+        late_ms = pulled.steps_since_ms if late else 0
         if before is None or before.image != spec.image:
             pulled = Pulled(checked_ms=pulled.checked_ms, every=pulled.every, timezone=pulled.timezone)
         if every is not None or not may_pull(spec):
             at, zone = every if every and every[0] and may_pull(spec) else ("", "UTC")
             pulled = replace(pulled, every=at, timezone=zone)
-        pulled = replace(pulled if has_tag(spec) else Pulled(), steps=steps)
+        pulled = replace(
+            pulled if has_tag(spec) else Pulled(), steps=steps, late_steps=late, steps_since_ms=late_ms
+        )
         yield replace(spec, pulled=UNSET if pulled == Pulled() else pulled)
 
 
@@ -130,6 +138,18 @@ def noted(current: WorkloadSpec, coming: WorkloadSpec, finding: Finding | None, 
         tried = finding.digest if finding.is_new else pulled.tried
         pulled = replace(pulled, digest=pulled.digest or finding.before, tried=tried)
     return replace(current, pulled=UNSET if pulled == Pulled() else pulled)
+
+
+def note_steps(current: WorkloadSpec, findings: Iterable[Finding]) -> WorkloadSpec:
+    """Return a version that is being replaced with the digests of what its steps have run by their tags."""
+    pulled, names = current.pulled or Pulled(), _tagged_steps(current)
+    found = (one for one in findings if one.name == current.name and one.image in names and one.before)
+    late = {one.image: one.before for one in found if one.image not in pulled.steps}
+    return (
+        replace(current, pulled=replace(pulled, late_steps=late))
+        if late and not pulled.late_steps
+        else current
+    )
 
 
 class Needed(NamedTuple):

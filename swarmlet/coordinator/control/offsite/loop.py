@@ -10,6 +10,8 @@ from functools import partial
 from pathlib import Path
 from typing import IO, Final
 
+from swarmlet.coordinator.apps.operations import Claim
+from swarmlet.coordinator.apps.runner import Job
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.offsite.timing import RETRY_MS, is_due
@@ -18,7 +20,6 @@ from swarmlet.coordinator.state.offsite_copier import copier_of
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.transfers.application_lookup import make_origin
 from swarmlet.coordinator.transfers.backups import copy_to_lender, write_archive
-from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.local_end import local_end
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.link.stream_targets import ArchiveTarget
@@ -58,10 +59,8 @@ async def run(services: Services) -> None:
 async def _begin_copy(context: Context, row: WorkloadRecord, node: NodeRecord) -> None:
     """Back up the cluster and start a copy; without that backup the others are still worth copying."""
     transfers, folder = context.services.transfers, (row.spec.folders or ())[0].name
-    job = transfers.jobs.start(
-        f"{CLUSTER} {context.now_ms()}", _SUBJECT, (), partial(_back_up, context, node, folder)
-    )
-    await transfers.jobs.ended(job)
+    job = transfers.jobs.add(f"{CLUSTER} {context.now_ms()}", _SUBJECT, Claim())
+    await transfers.jobs.ended(transfers.jobs.launch(job, partial(_back_up, context, node, folder)))
     summary = f"{_SUBJECT} failed, so the off-site copies lack its newest secrets and settings"
     transfers.failed_cluster_backup = (
         Note("backup:cluster", summary, job.view.stage) if job.view.code else None

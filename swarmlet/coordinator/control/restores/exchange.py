@@ -9,44 +9,42 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import shlex
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from typing import Final
+from typing import Final, cast
 
 import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from swarmlet.coordinator.apps.operations import Operation, OperationKind, Progress
+from swarmlet.coordinator.apps.operations import Claim, OperationKind, Progress
 from swarmlet.coordinator.apps.records import Aim, Instance, Purpose
-from swarmlet.coordinator.control import lookup
+from swarmlet.coordinator.apps.runner import Job
+from swarmlet.coordinator.control import lookup, operations
 from swarmlet.coordinator.control.contents import refuse_missing
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.plans import Occasion
 from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.restores.placement import Restore
-from swarmlet.coordinator.control.transfers import record, start_job
+from swarmlet.coordinator.control.transfers import record
 from swarmlet.coordinator.nodes.image_requests import fetch_image
 from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.store.work_commands import Deploy
 from swarmlet.coordinator.transfers import restore_plans
 from swarmlet.coordinator.transfers.job_reruns import BackedUpJobs
-from swarmlet.coordinator.transfers.jobs import Job
-from swarmlet.coordinator.transfers.steps import Replica
+from swarmlet.coordinator.transfers.steps import STOP_S, Replica
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_targets import Installed, InstallTarget, Owner, VolumesTarget
 from swarmlet.model.backup_layout import VOLUMES
 from swarmlet.model.backups import (
-    RecoveryState,
     RestorePlan,
     RestoreRequest,
     TransferList,
 )
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.membership import PAST
-from swarmlet.model.names import to_node_name
 from swarmlet.model.pulls import Finding
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import DeployRequest
@@ -57,10 +55,10 @@ from swarmlet.model.workload import WorkloadSpec, longest_stop_s, pinned_image
 #: The replicas of a restore, by the uids of their nodes.
 Places = dict[str, list[Owner]]
 _HELD: Final = "its data is being restored"
-#: Seconds beyond its grace in which a replica has to end.
-_END_S: Final = 60.0
 #: Failures after which a node is asked again: it is away, or still works on an earlier request.
 _PASSING: Final = frozenset({Code.NODE_UNREACHABLE, Code.COPY_UNDER_WAY})
+
+Task = RestoreRequest
 
 
 class _Plan(msgspec.Struct, frozen=True, kw_only=True):
@@ -89,21 +87,29 @@ class _Plan(msgspec.Struct, frozen=True, kw_only=True):
 
 async def restore(context: Context, request: RestoreRequest) -> RestorePlan | TransferList:
     """Choose the nodes for a restore, or begin it once its volumes are there."""
-    jobs = context.services.transfers.jobs
-    if repeated := jobs.find(context.key):
-        return TransferList(items=(repeated.view,))
-    checked = await Restore.checked(context, request, partial(jobs.refuse_busy, is_restore=True))
+    if repeated := await operations.find_repeated(context):
+        return repeated
+    refuse_busy = partial(context.services.transfers.jobs.refuse_busy, is_restore=True)
+    checked = await Restore.checked(context, request, refuse_busy)
     if request.deployment.dry_run:
         return checked.plan()
-    return start_job(context, f"the restore of {checked.name}", (), await prepare(checked))
+    await refuse_missing(context, checked.specs)
+    return await operations.begin(context, OperationKind.RESTORE, f"the restore of {checked.name}", request)
 
 
-async def prepare(
-    checked: Restore, guard: Callable[[], None] = lambda: None
-) -> Callable[[Job], Awaitable[None]]:
-    """Record a restore, and return the work that puts the received volumes in place and deploys.
+async def run(context: Context, request: Task, job: Job) -> None:
+    """Restore the volumes that a client has sent to their nodes."""
+    if job.has_committed:
+        await resume(context, job)
+    else:
+        extend = partial(context.services.transfers.jobs.extend, job)
+        await commit(await Restore.checked(context, request, extend), job)
 
-    The work calls ``guard`` before it stops anything, which raises to prevent that.
+
+async def commit(checked: Restore, job: Job, guard: Callable[[], None] = lambda: None) -> None:
+    """Record a restore, put the received volumes in place, and deploy.
+
+    It calls ``guard`` before it stops anything, which raises to prevent that.
     """
     context, request, specs, owners, *_ = checked
     await refuse_missing(context, specs)
@@ -113,22 +119,22 @@ async def prepare(
         users = restore_plans.list_other_users(specs, owners[tree])
         places.setdefault(node.node_uid, []).extend((owners[tree], *users))
     await record(context, checked.name, "volume restore", ", ".join(sorted({*request.nodes.values()}))[:255])
-    return partial(_commit, checked, places, guard)
+    await _commit(checked, places, guard, job)
 
 
 async def _commit(checked: Restore, places: Places, guard: Callable[[], None], job: Job) -> None:
     context, request, specs, owners, changed_pins, idle, backed_up = checked
     steps, jobs = context.services.transfers.steps, context.services.transfers.jobs
-    names = {spec.name for spec in (*specs, *(row.spec for row in checked.rows))}
-    jobs.extend(job, names)
+    claim = Claim.of_specs(context.services.cluster.apps, specs).union(Claim.of_rows(checked.rows))
+    jobs.extend(job, claim)
 
     def keeps_versions() -> bool:
         return request.only and bool(checked.rows) and not changed_pins
 
     found = () if keeps_versions() else await _fetch_images(context, request, specs, places, job)
     guard()
-    await jobs.make_way(names)
-    jobs.refuse_held(names, "")
+    await jobs.make_way(claim)
+    jobs.refuse_held(claim.locks)
     plan = _Plan(
         request=request,
         specs=tuple(specs),
@@ -143,15 +149,15 @@ async def _commit(checked: Restore, places: Places, guard: Callable[[], None], j
     )
     async with steps.holding(job, plan.replicas, _HELD):
         plan = replace(plan, stamp_ms=steps.clock.wall_ms())  # later than each start with the earlier data
-        await steps.put(steps.make_commit(job, OperationKind.RESTORE, context.actor, plan))
+        await steps.put(steps.seal_plan(job, plan))
         items = await _Exchange(checked, plan, job).run()
     _report(context, items, job)
 
 
-async def resume(context: Context, stored: Operation, job: Job) -> None:
+async def resume(context: Context, job: Job) -> None:
     """Go on with the restore that an earlier leader has committed."""
     steps, cluster = context.services.transfers.steps, context.services.cluster
-    plan = steps.read_plan(stored, _Plan)
+    plan = cast("_Plan", job.read_change(_Plan))
     backed_up = BackedUpJobs(plan.done, plan.backed_up_images)
     checked = Restore(context, plan.request, plan.specs, plan.owners, (), plan.idle, backed_up)
     if job.is_holding:
@@ -161,16 +167,6 @@ async def resume(context: Context, stored: Operation, job: Job) -> None:
         items = _list_unchanged(context, (row for row in checked.rows if not is_over(cluster, row)))
     _report(context, items, job)
     job.view = replace(job.view, restored=checked.name)
-    _end_recovery(checked.name, job)
-
-
-def _end_recovery(app: str, job: Job) -> None:
-    """Mark an app as recovered if it was restored for a lost node, and fail if others were to follow."""
-    name, views = to_node_name(app), job.view.recovery
-    done = (replace(one, state=RecoveryState.RECOVERED) if one.app == name else one for one in views)
-    job.view = replace(job.view, recovery=tuple(done))
-    if any(one.state in {RecoveryState.PLANNED, RecoveryState.FAILED} for one in job.view.recovery):
-        raise error(Code.TRANSFER_FORGOTTEN, name=job.view.name)
 
 
 def _report(context: Context, items: Iterable[ChangeView], job: Job) -> None:
@@ -199,7 +195,10 @@ class _Exchange:
         try:
             for node_uid, owners in self._plan.places.items():
                 installed = await self._install(node_uid, tuple(owners))
-                self._job.warn(*_list_warnings(installed, self._cluster.called(node_uid)))
+                node, is_accepted = self._cluster.called(node_uid), bool(self._plan.request.partial)
+                losses = (f"the copy on {node} lacks {loss}" for loss in installed.losses)
+                self._job.lack(losses, is_accepted=is_accepted)
+                self._job.warn(*_warn_of_extras(installed, node))
             return await self._deploy()
         except asyncio.CancelledError:
             if self._job.is_cancelled:
@@ -235,7 +234,7 @@ class _Exchange:
         replicas = {(one.workload, one.replica) for one in owners}
         grace_s = longest_stop_s((*self._plan.specs, *(row.spec for row in self._list_held())))
         with contextlib.suppress(SwarmletError, TimeoutError):  # the exchange then says what is wrong
-            async with asyncio.timeout(grace_s + _END_S):
+            async with asyncio.timeout(grace_s + STOP_S):
                 while True:
                     answer = await self._steps.ask(node_uid, VolumesTarget(), NodeVolumes)
                     if replicas.isdisjoint(key[:2] for key, _ in answer.used):
@@ -269,7 +268,7 @@ class _Exchange:
         request, rows = plan.request, self._list_held()
         await self._steps.send_to(restore_plans.followers(rows, plan.places))
         instance = checked.kept_instance if rows else None
-        release = UNSET if instance else self._steps.make_release(self._job)
+        release = UNSET if instance else self._job.make_record()
         if plan.keeps_versions:  # an earlier version may not read the volumes that stay
             items = _list_unchanged(context, rows)
             await self._steps.put(release)
@@ -332,10 +331,8 @@ async def _with_reruns(
     return (*others, *new)
 
 
-def _list_warnings(installed: Installed, node: str) -> Iterator[WarningText]:
-    """Yield how the data on a node differs from its backup."""
-    for loss in installed.losses:
-        yield Tolerated.INEXACT_RESTORE.note(f"the copy on {node} lacks {loss}")
+def _warn_of_extras(installed: Installed, node: str) -> Iterator[WarningText]:
+    """Yield the host folders of a node that have more than their backup."""
     for folder, count in installed.extras.items():
         yield Harmless.KEEPS_MORE.note(
             f"{folder} on {node} keeps {count} {'entry' if count == 1 else 'entries'} that the backup lacks."

@@ -11,7 +11,9 @@ from typing import Final
 
 import msgspec
 
-from swarmlet.coordinator.control import lookup, transfers
+from swarmlet.coordinator.apps.operations import OperationKind
+from swarmlet.coordinator.apps.runner import Job
+from swarmlet.coordinator.control import lookup, operations, transfers
 from swarmlet.coordinator.control.contents import Incoming
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.images import pushed
@@ -24,7 +26,6 @@ from swarmlet.coordinator.transfers import backup_sources, node_copy
 from swarmlet.coordinator.transfers.backup_sources import BackupSource
 from swarmlet.coordinator.transfers.backup_upload import BackupUpload
 from swarmlet.coordinator.transfers.backups import PATIENCE_S, describe_backup, lender_of, list_backups
-from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import (
     Ahead,
@@ -59,6 +60,14 @@ from swarmlet.transfer.restore_choices import check_options
 
 #: Seconds in which a node deletes what it has received of a restore that was cancelled.
 _DISCARD_S: Final = 10.0
+
+
+class Task(msgspec.Struct, frozen=True):
+    """The restore of the backup with a ``name``, which is in a ``place`` or else was uploaded."""
+
+    name: str
+    options: RestoreOptions
+    place: FetchRequest | None = None
 
 
 async def listing(context: Context, request: FetchRequest) -> BackupList:
@@ -106,20 +115,37 @@ async def _record_damage(context: Context, lender: NodeRecord, folder: str, name
 
 async def from_folder(context: Context, ref: str, request: FolderRestoreRequest) -> TransferList:
     """Begin to restore the backup with this name, or the last one of the application with this name."""
-    if repeated := context.services.transfers.jobs.find(context.key):
-        return TransferList(items=(repeated.view,))
+    if repeated := await operations.find_repeated(context):
+        return repeated
     _check(context, request)
-    wanted, lender = FetchTarget(ref[:255], request.folder), lender_of(context.services.cluster, request)
-    app = _app_of(wanted.name)
-    await transfers.record(context, wanted.name, f"volume restore --folder {request.folder}", lender.name)
+    name, lender = ref[:255], lender_of(context.services.cluster, request)
+    await transfers.record(context, name, f"volume restore --folder {request.folder}", lender.name)
+    return await _begin(context, Task(name, request, FetchRequest(folder=request.folder, node=lender.name)))
 
-    async def work(job: Job) -> None:
-        async with opened(context, lender, wanted, job, early=not request.dry_run) as source:
-            if request.replace and not (request.name or request.dry_run):
-                _refuse_other_app(context, wanted.name, source.summary.manifest)
-            await run(context, source, request, job)
 
-    return transfers.start_job(context, f"the restore of {app}", (), work, can_cancel=True)
+async def _begin(context: Context, task: Task) -> TransferList:
+    name = f"the restore of {_app_of(task.name)}"
+    return await operations.begin(context, OperationKind.RESTORE_BACKUP, name, task)
+
+
+async def run(context: Context, task: Task, job: Job) -> None:
+    """Restore a backup. An upload stays after a dry run or a failure, for another try."""
+    name, options, place = task.name, task.options, task.place
+    if job.has_committed:
+        await exchange.resume(context, job)
+    elif place:
+        lender, wanted = lender_of(context.services.cluster, place), FetchTarget(name, place.folder)
+        async with opened(context, lender, wanted, job, early=not options.dry_run) as source:
+            if options.replace and not (options.name or options.dry_run):
+                _refuse_other_app(context, name, source.summary.manifest)
+            await restore_source(context, source, options, job)
+    elif upload := context.services.transfers.upload:
+        with upload.opened(name, whole=True) as file:
+            await restore_source(context, await backup_sources.in_file(file, name, job), options, job)
+        if not options.dry_run:
+            upload.drop()
+    else:  # the earlier leader had it
+        raise error(Code.TRANSFER_FORGOTTEN, name=job.view.name)
 
 
 def _refuse_other_app(context: Context, ref: str, manifest: Manifest) -> None:
@@ -151,20 +177,12 @@ async def add_upload(
 
 
 async def from_upload(context: Context, name: str, options: RestoreOptions) -> TransferList:
-    """Begin to restore the uploaded backup. It stays after a dry run or a failure, for another try."""
-    if repeated := context.services.transfers.jobs.find(context.key):
-        return TransferList(items=(repeated.view,))
+    """Begin to restore the uploaded backup."""
+    if repeated := await operations.find_repeated(context):
+        return repeated
     _check(context, options)
-    upload = _upload(context)
-    upload.opened(name, whole=True).close()
-
-    async def work(job: Job) -> None:
-        with upload.opened(name, whole=True) as file:
-            await run(context, await backup_sources.in_file(file, name, job), options, job)
-        if not options.dry_run:
-            upload.drop()
-
-    return transfers.start_job(context, f"the restore of {_app_of(name)}", (), work, can_cancel=True)
+    _upload(context).opened(name, whole=True).close()
+    return await _begin(context, Task(name, options))
 
 
 def _upload(context: Context) -> BackupUpload:
@@ -183,7 +201,7 @@ def _check(context: Context, options: RestoreOptions) -> None:
         lookup.member_named(context, options.to)
 
 
-async def run(
+async def restore_source(
     context: Context,
     source: BackupSource,
     options: RestoreOptions,
@@ -203,6 +221,7 @@ async def run(
             await target.discard()
         raise
     if options.dry_run:
+        job.view = msgspec.structs.replace(job.view, nodes=restored.nodes)
         job.report(f"{source.summary.file} can be restored")
     else:
         job.view = msgspec.structs.replace(job.view, restored=restored.name)
@@ -285,8 +304,7 @@ class _Target:
             for name, digest in images.items():
                 own = dataclasses.replace(self.context, key=f"{self.context.key} {name}")
                 await pushed.push(own, ImageRequest(name=name, digest=digest))
-            work = await exchange.prepare(await self._checked(request), self.guard)
-            await work(self.job)
+            await exchange.commit(await self._checked(request), self.job, self.guard)
         return self.job.view.changes
 
     async def discard(self) -> None:

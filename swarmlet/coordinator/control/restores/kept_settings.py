@@ -19,8 +19,8 @@ from swarmlet.coordinator.transfers.restore_plans import current_workload
 from swarmlet.errors import SwarmletError
 from swarmlet.model.names import few
 from swarmlet.model.requests import DeployRequest
-from swarmlet.model.warning_classes import Tolerated, WarningText
-from swarmlet.model.workload import WorkloadSpec, with_current_domains, with_schedule_of
+from swarmlet.model.warning_classes import Harmless, WarningText
+from swarmlet.model.workload import WorkloadFields, WorkloadSpec, with_current_domains, with_schedule_of
 from swarmlet.model.workload_requests import SubmitRequest
 
 
@@ -39,7 +39,16 @@ async def checked(context: Context, request: DeployRequest) -> tuple[DeployReque
     if whole != request:
         with contextlib.suppress(SwarmletError):  # the old version cannot have them, which gives a warning
             return whole, await deploy.checked_specs(context, whole)
+        workloads = (_without_removed_domains(one, now.get(one.name, one)) for one in request.workloads)
+        request = replace(request, workloads=tuple(workloads))
     return request, await deploy.checked_specs(context, request)
+
+
+def _without_removed_domains(workload: SubmitRequest, current: WorkloadFields) -> SubmitRequest:
+    """Return a workload with today's settings of those of its domains that it still has."""
+    places = {(one.name, one.path) for one in workload.domains or ()}
+    kept = tuple(one for one in current.domains or () if (one.name, one.path) in places)
+    return with_current_domains(workload, replace(current, domains=kept or UNSET))
 
 
 def _with_schedule(workload: SubmitRequest, now: Mapping[str, WorkloadSpec]) -> SubmitRequest:
@@ -51,13 +60,12 @@ def _with_schedule(workload: SubmitRequest, now: Mapping[str, WorkloadSpec]) -> 
 
 
 def domain_warnings(cluster: ClusterState, specs: Iterable[WorkloadSpec]) -> Iterator[WarningText]:
-    """Yield a warning for each workload whose restored version has other domains than it has now."""
+    """Yield a warning for each workload whose restored version lacks a domain that it has now."""
     for spec in specs:
         if row := current_workload(cluster, spec):
             now, then = ({one.name for one in each.domains or ()} for each in (row.spec, spec))
-            for verb, names in (("loses", now - then), ("gets back", then - now)):
-                if names:
-                    yield Tolerated.INEXACT_RESTORE.note(
-                        f"{spec.own_name} {verb} the domain {few(sorted(names), 3)}, because its current"
-                        " domains do not work with the restored version"
-                    )
+            if names := now - then:
+                yield Harmless.FAILS_OPENLY.note(
+                    f"{spec.own_name} loses the domain {few(sorted(names), 3)}, because its current domains"
+                    " do not work with the restored version"
+                )

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import NamedTuple
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.operations import Claim
 from swarmlet.coordinator.apps.records import Instance
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
@@ -55,9 +56,9 @@ class Restore(NamedTuple):
 
     @classmethod
     async def checked(
-        cls, context: Context, request: RestoreRequest, claim: Callable[[Iterable[str]], None]
+        cls, context: Context, request: RestoreRequest, claim: Callable[[Claim], None]
     ) -> Restore:
-        """Return a restore, or raise its refusal; ``claim`` refuses workloads that another job copies."""
+        """Return a restore, or raise its refusal; ``claim`` refuses an instance that another job has."""
         await context.services.state_writer.require_format(APPS_FORMAT)  # before any volume is replaced
         were_idle = request.deployment.idle or ()
         deployment, specs = await kept_settings.checked(context, replace(request.deployment, idle=UNSET))
@@ -65,12 +66,15 @@ class Restore(NamedTuple):
         if not specs:
             raise invalid_request("the backup contains no workload", "restore another backup")
         owners = restore_plans.with_consent(restore_plans.owners_of(cluster, specs, request.trees), request)
-        claim(spec.name for spec in specs)
+        claim(Claim.of_specs(cluster.apps, specs))
         if not request.replace:
             restore_plans.refuse_present(cluster, pool_of(cluster), specs, owners, only=request.only)
         idle = tuple(sorted(restore_plans.staying_idle(cluster, specs, were_idle)))
         jobs = BackedUpJobs(request.done or {}, deployment.found or ())
-        return await cls(context, request, specs, owners, (), idle, jobs).with_pins()
+        restore = cls(context, request, specs, owners, (), idle, jobs)
+        if not (deployment.privileged or (request.only and restore.rows)):
+            host_changes.refuse_new_privileges(cluster, deployment.app, specs)
+        return await restore.with_pins()
 
     async def with_pins(self) -> Restore:
         """Return this restore without the pins that would keep a workload from its data."""

@@ -3,34 +3,38 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Awaitable, Sequence
 from functools import partial
 from typing import NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
+from swarmlet.coordinator.apps.operations import OperationKind
 from swarmlet.coordinator.apps.records import Aim, Purpose
-from swarmlet.coordinator.control import lookup, transfers
+from swarmlet.coordinator.apps.runner import Job
+from swarmlet.coordinator.control import lookup, operations, transfers
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.applications import pool_of
 from swarmlet.coordinator.control.deployments.plans import Occasion
 from swarmlet.coordinator.control.deployments.stored_requests import stored_request
-from swarmlet.coordinator.control.restores import from_backups
+from swarmlet.coordinator.control.restores import exchange, from_backups
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.backup_folders import scheduled_folders
+from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store import backup_records
 from swarmlet.coordinator.transfers import node_data, pins, recovery_plans, restore_plans
 from swarmlet.coordinator.transfers.application_lookup import make_origin
 from swarmlet.coordinator.transfers.backups import why_unreachable
 from swarmlet.coordinator.transfers.destinations import lenders_of
-from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.coordinator.transfers.node_data import AppOnNode
 from swarmlet.coordinator.transfers.recovery_plans import Contents
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.stream_targets import FetchTarget
 from swarmlet.model.backups import (
     BackupView,
+    ConfirmedRecovery,
     FetchRequest,
     RecoverRequest,
     RecoveryState,
@@ -38,7 +42,6 @@ from swarmlet.model.backups import (
     RestoreOptions,
     TransferList,
 )
-from swarmlet.model.deployment_view import ChangeView
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.records import NodeRecord
@@ -48,6 +51,15 @@ from swarmlet.transfer.backup_parts import Summary
 
 #: The most unusable backups of an application that are named.
 _MOST_NOTED = 3
+
+
+class Task(msgspec.Struct, frozen=True):
+    """The recovery of some ``apps`` of a node, which ``is_online`` if it has only lost their volumes."""
+
+    node_uid: str
+    is_online: bool
+    apps: tuple[str, ...]
+    request: RecoverRequest
 
 
 class _Found(NamedTuple):
@@ -73,11 +85,11 @@ class _Step(NamedTuple):
 
 async def recover(context: Context, ref: str, request: RecoverRequest) -> TransferList:
     """Begin to recover the applications of a node that is down, was removed, or has lost their volumes."""
-    if repeated := context.services.transfers.jobs.find(context.key):
-        return TransferList(items=(repeated.view,))
+    if repeated := await operations.find_repeated(context):
+        return repeated
     cluster, node = context.services.cluster, await lookup.named_whole(context, ref)
     is_online = node.state in ONLINE
-    apps = node_data.lost_on(cluster, node) if is_online else node_data.needing(cluster, node)
+    apps = _list_waiting(cluster, node, is_online=is_online)
     if not apps:
         _refuse_present(context, node)
     wanted = lookup.member_named(context, request.to) if request.to else node if is_online else None
@@ -98,9 +110,19 @@ async def recover(context: Context, ref: str, request: RecoverRequest) -> Transf
         raise invalid_request(
             f"{few(unknown, 3)} is not waiting for {node.name}, so there is nothing to recover", hint
         )
-    chosen = [one for one in apps if not asked or one.application.name in asked]
-    work = partial(_Recovery(context, node, wanted, request).run, chosen)
-    return transfers.start_job(context, f"the recovery of {node.name}", (), work, can_cancel=True)
+    task = Task(node.node_uid, is_online, tuple(one for one in names if not asked or one in asked), request)
+    return await operations.begin(context, OperationKind.RECOVER, f"the recovery of {node.name}", task)
+
+
+async def run(context: Context, task: Task, job: Job) -> None:
+    """Recover the applications of a node, one after the other."""
+    node, to = await lookup.node(context, task.node_uid), task.request.to
+    wanted = lookup.member_named(context, to) if to else node if task.is_online else None
+    await _Recovery(context, node, wanted, task).run(job)
+
+
+def _list_waiting(cluster: ClusterState, node: NodeRecord, *, is_online: bool) -> Sequence[AppOnNode]:
+    return node_data.lost_on(cluster, node) if is_online else node_data.needing(cluster, node)
 
 
 def _refuse_present(context: Context, node: NodeRecord) -> None:
@@ -120,28 +142,60 @@ class _Recovery:
     context: Context
     node: NodeRecord
     wanted: NodeRecord | None
-    request: RecoverRequest
+    task: Task
 
-    async def run(self, apps: Sequence[AppOnNode], job: Job) -> None:
-        backups = await self._backups(job) if any(app.volumes for app in apps) else []
-        pool = pool_of(self.context.services.cluster)
-        steps = [await self._plan_as_confirmed(app, backups, pool, job) for app in apps]
-        views, changes = [step.view for step in steps], list[ChangeView]()
-        job.view = replace(job.view, recovery=tuple(views))
-        for index, step in enumerate(() if self.request.dry_run else steps):
+    @property
+    def request(self) -> RecoverRequest:
+        return self.task.request
+
+    async def run(self, job: Job) -> None:
+        if job.has_committed:  # the first of the planned apps was being restored
+            view = next(one for one in job.view.recovery if one.state is RecoveryState.PLANNED)
+            await self._record(view, exchange.resume(self._context_for(view), job), job)
+        steps = await self._plan_rest(job)
+        for step in () if self.request.dry_run else steps:
             if step.view.state is RecoveryState.PLANNED:
-                try:
-                    changes += await self._carry_out(step, job)
-                    views[index] = replace(step.view, state=RecoveryState.RECOVERED)
-                except SwarmletError as failure:
-                    views[index] = replace(
-                        step.view, state=RecoveryState.FAILED, notes=(failure.what, failure.next)
-                    )
-                job.view = replace(job.view, recovery=tuple(views), changes=tuple(changes))
+                await self._record(step.view, self._carry_out(step, job), job)
+        views = job.view.recovery
         job.report(recovery_plans.outcome(self.node, views))
         if failed := [view for view in views if view.state is RecoveryState.FAILED]:
             detail = "; ".join(f"{view.app} was not recovered: {view.notes[0]}" for view in failed)
             raise error(Code.RECOVERY_INCOMPLETE, detail=detail, node=self.node.name, hint=failed[0].notes[1])
+
+    async def _plan_rest(self, job: Job) -> list[_Step]:
+        """Plan the applications that have no result yet; what an earlier leader has planned stays."""
+        cluster, views = self.context.services.cluster, {one.app: one for one in job.view.recovery}
+        planned = {name: one for name, one in views.items() if one.state is RecoveryState.PLANNED}
+        names = planned.keys() if views else dict.fromkeys(self.task.apps).keys()
+        waiting = _list_waiting(cluster, self.node, is_online=self.task.is_online)
+        apps = [one for name in names for one in waiting if one.application.name == name]
+        backups = await self._backups(job) if any(app.volumes for app in apps) else []
+        agreed, pool = {one.app: one for one in self.request.confirmed or ()} | planned, pool_of(cluster)
+        steps = [
+            await self._plan_as_confirmed(app, agreed.get(app.application.name), backups, pool, job)
+            for app in apps
+        ]
+        gone = (f"it no longer waits for {self.node.name}",)
+        views |= {name: RecoveryView(app=name, state=RecoveryState.SKIPPED, notes=gone) for name in names}
+        views |= {step.view.app: step.view for step in steps}
+        job.view = replace(job.view, recovery=tuple(views.values()))
+        return steps
+
+    async def _record(self, view: RecoveryView, work: Awaitable[None], job: Job) -> None:
+        """Recover one application, and store the result before the next one begins."""
+        earlier, steps = job.view.changes, self.context.services.transfers.steps
+        try:
+            await work
+            view = replace(view, state=RecoveryState.RECOVERED)
+        except SwarmletError as failure:
+            view = replace(view, state=RecoveryState.FAILED, notes=(failure.what, failure.next))
+        views = tuple(view if one.app == view.app else one for one in job.view.recovery)
+        changes = {one.workload_id: one for one in (*earlier, *job.view.changes)}
+        job.view = replace(job.view, recovery=views, changes=tuple(changes.values()))
+        await steps.put(steps.seal_plan(job))
+
+    def _context_for(self, view: RecoveryView) -> Context:
+        return dataclasses.replace(self.context, key=f"{self.context.key} {view.app}")
 
     async def _backups(self, job: Job) -> list[_Found]:
         """Return the backups in all folders that have got some, the newest first."""
@@ -162,11 +216,16 @@ class _Recovery:
         return sorted(found, key=lambda one: -one.backup.made_ms)
 
     async def _plan_as_confirmed(
-        self, app: AppOnNode, backups: Sequence[_Found], pool: NodePool, job: Job
+        self,
+        app: AppOnNode,
+        agreed: ConfirmedRecovery | RecoveryView | None,
+        backups: Sequence[_Found],
+        pool: NodePool,
+        job: Job,
     ) -> _Step:
         """Plan an application with the node and the backup that the user has agreed to, if there are such."""
         name = app.application.name
-        if (agreed := next((one for one in self.request.confirmed or () if one.app == name), None)) is None:
+        if agreed is None:
             return await self._plan(app, backups, pool, job, self.wanted)
         named = [one for one in backups if one.backup.name == agreed.backup]
         step = await self._plan(app, named, pool, job, lookup.member_named(self.context, agreed.to))
@@ -230,7 +289,7 @@ class _Recovery:
 
     def _refuse_newer_data(self, app: AppOnNode) -> None:
         """Refuse to go on if the node or the lost volumes have come back since the plan was made."""
-        if self.node.state not in ONLINE:
+        if not self.task.is_online:
             _refuse_present(self.context, self.node)
             return
         cluster, name = self.context.services.cluster, app.application.name
@@ -238,8 +297,8 @@ class _Recovery:
         if not any(one.application.name == name and one.volumes.keys() >= app.volumes.keys() for one in lost):
             raise invalid_request(f"the volumes of {name} are no longer lost", "stratoswarm volume ls")
 
-    async def _carry_out(self, step: _Step, job: Job) -> tuple[ChangeView, ...]:
-        context = dataclasses.replace(self.context, key=f"{self.context.key} {step.view.app}")
+    async def _carry_out(self, step: _Step, job: Job) -> None:
+        context = self._context_for(step.view)
         guard, cluster = partial(self._refuse_newer_data, step.app), context.services.cluster
         guard()
         await transfers.record(context, step.view.app, f"nodes recover {self.node.name}", step.view.to)
@@ -248,8 +307,10 @@ class _Recovery:
             request = pins.pinned(
                 stored_request(cluster, step.app.application.workloads, nodes.keys()), nodes
             )
-            return (await deploy.deploy(context, request, Occasion(Aim(Purpose.RESTORE)))).items
-        options = RestoreOptions(to=step.view.to, replace=True, only=step.only)
+            deployed = await deploy.deploy(context, request, Occasion(Aim(Purpose.RESTORE)))
+            job.view = replace(job.view, changes=deployed.items)
+            return
+        # The backup is one of this app in this cluster, so its privileges were granted before.
+        options = RestoreOptions(to=step.view.to, replace=True, only=step.only, privileged=True)
         async with from_backups.opened(context, step.found.lender, step.found.target, job) as source:
-            await from_backups.run(context, source, options, job, guard)
-        return job.view.changes
+            await from_backups.restore_source(context, source, options, job, guard)

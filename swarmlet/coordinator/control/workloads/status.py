@@ -75,7 +75,10 @@ def show_workload(context: Context, row: WorkloadRecord) -> WorkloadView:
         prospect = Prospect(None, prospect_of(cluster, row).remedy)
     placement = services.planning.placement(row.workload_id)
     view = workload_view(cluster, row, placement, status_of(services, row), prospect)
-    view = replace(view, links=links_of(services, row), held=row.workload_id in cluster.whole.holds or UNSET)
+    is_held = row.workload_id in cluster.whole.holds
+    is_waiting = row.rollout.obstacle is Obstacle.NO_FIT and not context.access.scope
+    is_held |= is_waiting and services.transfers.expects_nodes
+    view = replace(view, links=links_of(services, row), held=is_held or UNSET)
     if row.spec.mode is Mode.DAEMON and not row.stopping:
         view = with_left_out(view, cluster, row)
     if context.role >= Role.ADMIN:

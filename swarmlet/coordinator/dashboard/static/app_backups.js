@@ -92,7 +92,7 @@ export function AppBackups({ app }) {
     <td class="actions"><button type="button" aria-label="Restore the backup of ${timeOf(one)}" disabled=${!volumes} onClick=${() => setAsked(one)}><${Icon} name="undo-2" />Restore</button>
       <button type="button" aria-label="Download the backup of ${timeOf(one)}"
         onClick=${() => task.run(`Downloading ${size(one.size)} ...`, () => download(one))}><${Icon} name="download" />Download</button></td></tr>`;
-  return html`<div>${!volumes && html`<${Loading} />`}${volumes && own.length === 0 && html`<p class="panel">This app has no volumes, so there is nothing to back up. Host folders are not part of backups.</p>`}
+  return html`<div>${!volumes && html`<${Loading} />`}${volumes && own.length === 0 && html`<p class="panel">This app has no volumes, so there is nothing to back up.</p>`}
       ${own.length > 0 && (places.length ? html`<${Schedule} key=${JSON.stringify(policy)} app=${app} policy=${policy} places=${places} volumes=${own} backUp=${backUp} change=${change} />`
     : html`<div class="panel notice"><${NoFolder} /></div>`)}</div>
     ${confirmation}

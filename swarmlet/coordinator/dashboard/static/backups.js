@@ -2,6 +2,7 @@
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 import { ask, useTopic } from "./wire.js";
 import { cell, exactTime, Failure, few, Loading, Moment, size, Table, useAnswer, useChange, useSome } from "./parts.js";
+import { untilEnded } from "./deploying.js";
 import { NoFolder, placesOf, useTakers, useTransfers } from "./transfers.js";
 
 const SHOWN = 100;
@@ -95,6 +96,8 @@ export function Restore({ backup, present, begun, close }) {
   const [chosen, setChosen] = useState("");
   const [copy, setCopy] = useState("");
   const [volumes, setVolumes] = useState("");
+  const [privileged, setPrivileged] = useState(false);
+  const [partial, setPartial] = useState(false);
   const { rows } = useTopic("node-states");
   const names = useTakers() || [];
   const form = useRef(null);
@@ -109,12 +112,16 @@ export function Restore({ backup, present, begun, close }) {
   const staying = nodesOf(own).filter((node) => !replaced.includes(node));
   const send = async (isDryRun) => {
     // An earlier coordinator refuses the fields that it does not know, so those that say nothing are left out.
-    const more = { only: only.length > 0 ? only : undefined, name: copy.trim() || undefined, dry_run: isDryRun || undefined };
+    const more = { only: only.length > 0 ? only : undefined, name: copy.trim() || undefined, dry_run: isDryRun || undefined,
+      privileged: privileged || undefined, partial: partial || undefined };
     const options = { ...backup.place, to, replace: own.length > 0, ...more };
     const answer = await change("POST", backup.path, options);
     if (!answer) return;
     if (!isDryRun) close();
     begun(answer);
+    // The restore goes to the node that its check has named.
+    const checked = isDryRun && !to && homes.length === 0 && await untilEnded(answer.items[0], () => {}).catch(() => {});
+    if (checked?.nodes?.length === 1) setChosen((now) => now || checked.nodes[0]);
   };
   return html`<form class="panel steps" tabindex="-1" ref=${form} aria-label="Restore ${backup.app}" onSubmit=${(event) => { event.preventDefault(); send(false); }}>
     <p>${name} will get the data ${only.length === 0 && "and the version "}that it had on ${timeOf(backup)}.</p>
@@ -123,6 +130,9 @@ export function Restore({ backup, present, begun, close }) {
       ${names.map((one) => html`<option key=${one} value=${one}>${one}</option>`)}</select></label>
     <label>Restore as a copy named <input value=${copy} placeholder="no copy" onInput=${(event) => setCopy(event.target.value)} /></label>
     <label>Only these volumes <input value=${volumes} placeholder="all" onInput=${(event) => setVolumes(event.target.value)} /></label>
+    <details><summary>More choices</summary>
+      <label><input type="checkbox" checked=${privileged} onChange=${(event) => setPrivileged(event.target.checked)} /> Allow privileged access to the node, if the backup asks for it</label>
+      <label><input type="checkbox" checked=${partial} onChange=${(event) => setPartial(event.target.checked)} /> Accept a partial restore</label></details>
     <p aria-live="polite">${away.length > 0 && `Its data is on ${few(away, 3)}, which is offline. `}
       ${replaced.length > 0 && html`<strong>Its current data ${only.length > 0 && `in ${few(only, 3)} `}on ${few(replaced, 3)} will be deleted permanently.</strong>${" "}`}
       ${staying.length > 0 && `Its data on ${few(staying, 3)} is kept but not used. You can remove it under Storage.`}</p>

@@ -8,10 +8,10 @@ const COPY_MS = 500;
 /**
  * @typedef {{ text: string, variables: string, project: string, privileged?: boolean, hasPrivileges?: boolean, useShared?: boolean,
  *   noCopy?: string[] }} Pasted A file with the choices that were made for it.
- * @typedef {{ app: string, workloads: { together?: object, pull?: string }[], copies?: object[] }} DeployRequest
+ * @typedef {{ app: string, workloads: { together?: object, pull?: string }[], copies?: object[], confirmed?: object }} DeployRequest
  * @typedef {{ deployment: DeployRequest, objects?: object[], stop?: string[] }} Part
  * @typedef {{ request?: DeployRequest, namespaces: Part[], secrets: Record<string, string>, contents: Record<string, string>,
- *   compose: string, given: { text: string } }} Translation
+ *   compose: string, given: { text: string }, plan?: Plan }} Translation
  * @typedef {(text: string, arriving?: Arriving[]) => void} Tell
  */
 
@@ -101,7 +101,7 @@ async function fetchImages(request, secrets, warnings, tell) {
 }
 
 /**
- * Returns a transfer once it has ended; nothing if a restart of the coordinator has cancelled it.
+ * Returns a transfer once it has ended; nothing if the coordinator no longer knows it.
  * @param {any} begun @param {Tell} tell
  */
 export async function untilEnded(begun, tell) {
@@ -112,6 +112,12 @@ export async function untilEnded(begun, tell) {
     job = (await ask("GET", "/v1/transfers")).items.find((/** @type {{ id: string }} */ one) => one.id === begun.id);
   }
   return job;
+}
+
+/** Returns the node that a check has shown for each new workload that gets only one. @param {Plan} [plan] */
+function listConfirmed(plan) {
+  const placed = (plan?.items || []).filter(({ change, nodes, reason }) => change === "create" && !reason && Object.keys(nodes).length === 1);
+  return placed.length ? Object.fromEntries(placed.map(({ name, nodes }) => [name.split("/").pop(), Object.keys(nodes)[0]])) : undefined;
 }
 
 /** Deploys a request, and waits for the copy or the backup that may come first. @param {DeployRequest} request @param {Tell} tell */
@@ -143,7 +149,7 @@ export async function deploy(checked, tell, mayKeep) {
     const deployment = { ...part.deployment, found: images.get(part.deployment) };
     /** @type {Plan & { remarks?: string[] }} */
     const answer = await (part.objects ? ask("POST", `/v1/namespaces/${deployment.app}/objects`, { ...part, deployment })
-      : apply(deployment, tell));
+      : apply({ ...deployment, confirmed: listConfirmed(checked.plan) }, tell));
     warnings.push(...answer.remarks || []);
     const own = answer.items.filter(({ change }) => !["gone", "remove"].includes(change)).slice(0, deployment.app ? 1 : undefined);
     for (const { workload_id: id } of mayKeep ? own : []) warnings.push(...await saveFile(id, { ...checked.given, text: checked.compose || checked.given.text }));

@@ -7,11 +7,12 @@ import { Advice, Failure, inOrder, size, useAnswer, useChange, useMay } from "./
 const TRANSFER_MS = 1000;
 const REFUSED = "SWL-608";
 const DAMAGED = "SWL-573";
+const INCOMPLETE = "SWL-567";
 const INTERRUPTED = {
-  ended: true, code: "SWL-582", stage: "the coordinator has restarted, so this may or may not be complete", size: 0, can_cancel: false, notes: [],
+  ended: true, code: "SWL-582", stage: "the coordinator has restarted", size: 0, can_cancel: false, notes: [],
   recovery: [], fields: { hint: "no volume is partly written; to be sure that it is done, do it again" },
 };
-// The transfers that this page last saw running. A coordinator that restarts forgets those that had not begun to change data.
+// The transfers that this page last saw running. A coordinator that restarts forgets the scheduled backups, which it makes again.
 const unfinished = new Map();
 
 /** Returns the coordinator's transfers, after those that it has forgotten before they ended. */
@@ -47,7 +48,7 @@ export function Transfer({ of: one, again }) {
   const isAdmin = useMay()("admin");
   const cancel = async () => await change("DELETE", `/v1/transfers/${one.id}`, {}) && again();
   return html`<li><span class=${one.code ? "bad" : one.ended ? "good" : "busy"}><${Icon} name=${one.code ? "circle-x" : one.ended ? "circle-check" : "loader-circle"} /></span>
-    ${" "}<strong>${one.name.replace(/^the /, "The ")}</strong>${one.code && (one.code === INTERRUPTED.code ? " was interrupted" : " failed")}: ${stageOf(one)}
+    ${" "}<strong>${one.name.replace(/^the /, "The ")}</strong>${one.code && ({ [INTERRUPTED.code]: " was interrupted", [INCOMPLETE]: " is incomplete" }[one.code] || " failed")}: ${stageOf(one)}
     ${one.restored && html` <a href="#/apps/${encodeURIComponent(one.restored)}">Go to ${one.restored}</a>`}
     ${one.size > 0 && html` <progress aria-label=${one.name} value=${one.done} max=${one.size} /> <span aria-hidden="true">${size(one.done)} of ${size(one.size)}</span>`}
     ${one.can_cancel && isAdmin && html` <button type="button" aria-label="Cancel ${one.name}" onClick=${cancel}>Cancel</button>`}
@@ -59,7 +60,7 @@ export function Transfer({ of: one, again }) {
 const adviceFor = (one) => (one.code === DAMAGED ? "no data was changed; choose an earlier backup" : one.fields.hint);
 
 /** A form has a choice where the command has `--to`. */
-const stageOf = (one) => (one.code === REFUSED ? one.fields.detail : one.stage.replace(/ --to (\S+) {2}restores on another node/, "choose another node, such as $1"));
+const stageOf = (one) => ([REFUSED, INCOMPLETE].includes(one.code) ? one.fields.detail : one.stage.replace(/ --to (\S+) {2}restores on another node/, "choose another node, such as $1"));
 
 /**
  * Returns a title and a request for each node of each folder; folders that are named for backups come first.

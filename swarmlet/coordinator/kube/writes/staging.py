@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.control import secrets
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.control.deployments import deploy
+from swarmlet.coordinator.control.deployments import deploy, plan_views
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.control.deployments.store_command import steer_of
 from swarmlet.coordinator.control.workloads import scaling, submissions
@@ -170,7 +170,7 @@ class Staging:
         adjusted = {diff.spec.name for diff in plan.diffs if diff.change in {Change.ADJUST, Change.SCALE}}
         found = [finding for finding in plan.found if finding.name not in adjusted]
         await deploy.enact(self._staged, plan._replace(found=found))
-        return await deploy.view_of(self._staged, plan)
+        return await plan_views.view_of(self._staged, plan)
 
     async def deploy(
         self,
@@ -198,7 +198,7 @@ class Staging:
             else:
                 diffs.append(diff)
         await deploy.enact(self._staged, plan._replace(diffs=diffs, steer=tuple(reverts)))
-        return await deploy.view_of(self._staged, plan)
+        return await plan_views.view_of(self._staged, plan)
 
     def _is_revert(self, row: WorkloadRecord, spec: WorkloadSpec) -> bool:
         """Return whether an update asks for the version that replicas still run during an unfinished one."""

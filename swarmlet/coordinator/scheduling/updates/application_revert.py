@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.apps.records import Aim, Instance, Purpose, Target
+from swarmlet.coordinator.apps.records import Aim, Instance, Purpose, Setback, Target
 from swarmlet.coordinator.apps.targets import compare, find_definition_of, overlay
 from swarmlet.coordinator.scheduling.updates import failures
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import Now
@@ -107,9 +107,10 @@ def _give_up(
         reached = find_definition_of(instance, parts[name], steers[name].version) or wanted[name]
         left[name] = 0 if reached == wanted[name] else wanted[name]
     text = f"{failure.row.spec.own_name} failed: {failure.why.reason}"
-    way = WayBack(
-        cluster, instance, Aim(Purpose.GIVE_UP, target=safe.target, trial=safe.trial, failure=text), now_ms
-    )
+    aim = Aim(Purpose.GIVE_UP, target=safe.target, trial=safe.trial, failure=text)
+    if failure.row.spec.own_name not in wanted and not any(one.rollout.reason for one in steers.values()):
+        aim = replace(aim, setback=Setback(failure.row.workload_id, text + remarks, now_ms))
+    way = WayBack(cluster, instance, aim, now_ms)
     ending = {row.workload_id for row in way.stopped}
     way.bring(
         render(cluster, instance, overlay(Target(), dict(sorted(left.items())))),

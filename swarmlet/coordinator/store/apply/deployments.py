@@ -172,13 +172,17 @@ def _pulled(
     db: sqlite3.Connection, workload: WorkloadRecord, adjustment: Adjust, at_ms: int
 ) -> Pulled | UnsetType:
     """Return ``pulled`` of an adjusted version: a digest stays, and a new one is for later assignments."""
-    before, after = workload.spec.pulled, adjustment.spec.pulled
-    if before and before.digest:
+    before, after = workload.spec.pulled or Pulled(), adjustment.spec.pulled
+
+    def find_next_ms() -> int:
+        records = queries.assignments(db, workload_id=workload.workload_id)
+        return max([at_ms, *(record.created_ms for record in records)]) + 1
+
+    if after and after.late_steps and not before.late_steps:
+        after = replace(after, steps_since_ms=find_next_ms())
+    if before.digest:
         return replace(after or Pulled(), digest=before.digest, since_ms=before.since_ms)
-    if not after or not after.digest:
-        return after
-    records = queries.assignments(db, workload_id=workload.workload_id)
-    return replace(after, since_ms=max([at_ms, *(record.created_ms for record in records)]) + 1)
+    return replace(after, since_ms=find_next_ms()) if after and after.digest else after
 
 
 def steer_workload(db: sqlite3.Connection, command: SteerWorkload, effects: Effects) -> None:

@@ -32,7 +32,7 @@ from swarmlet.model.causes import CRASHES, Cause, cause_of, without_retry
 from swarmlet.model.exits import Exits
 from swarmlet.model.membership import ONLINE, NodeState
 from swarmlet.model.records import AssignmentRecord
-from swarmlet.model.rollout import Rollout
+from swarmlet.model.rollout import Moved, Rollout
 from swarmlet.model.runs import last_runs
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import TERMINAL, AssignmentState
@@ -54,6 +54,10 @@ def submit(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
     predecessors = _proxies(db) if request.spec.proxy else ()
     # The scheduler adds a replica of a daemon for each node.
     rollout = Rollout(numbers="" if request.spec.mode is Mode.DAEMON else None, inherited=request.inherited)
+    if request.node_uid:
+        rollout = replace(
+            rollout, moved=dict.fromkeys(range(request.spec.replicas), Moved(request.node_uid, 0))
+        )
     db.execute(
         """
         INSERT INTO workload (workload_id, name, spec, env, created_ms, created_by, rollout, instance_id)

@@ -226,6 +226,21 @@ def _of_update(cluster: ClusterState, row: WorkloadRecord, workload: AffectedWor
     )
 
 
+def of_setbacks(cluster: ClusterState) -> Iterator[Symptom]:
+    """Yield a symptom for each deployment that has failed with a workload which it had added."""
+    for instance in cluster.apps.instances.values():
+        if (setback := instance.setback) and (row := cluster.workloads.get(setback.workload_id)):
+            yield Symptom(
+                f"update:{row.workload_id}:{row.version}",
+                ProblemKind.UPDATE_FAILED,
+                row.spec.app,
+                setback.reason,
+                f"{_LOGS} {row.spec.full_name}",
+                setback.at_ms,
+                workload=AffectedWorkload(row.workload_id, row.spec.full_name, 0, 0),
+            )
+
+
 def _should_serve(row: WorkloadRecord) -> bool:
     spec = row.spec
     return bool(row.wanted and keeps_running(spec) and not spec.one_off and served_ports(spec))

@@ -151,6 +151,11 @@ class KnownPaths:
         own = self._of_service(app, service)
         return {from_root(volume.path): volume.name for spec in own for volume in spec.volumes}
 
+    def find_host_path(self, app: str, service: str, target: str) -> str:
+        """Return the path of the host that the volume at a place of a service stands for, if it is known."""
+        volumes = (volume for spec in self._of_service(app, service) for volume in spec.volumes)
+        return next((one.host_path or "" for one in volumes if from_root(one.path) == target), "")
+
     def was_shared(self, app: str, path: str, target: str) -> bool:
         """Return whether an application was last deployed with a shared folder for a path."""
         folders = [one for spec in self.deployed(app) for one in spec.folders or () if not one.source]

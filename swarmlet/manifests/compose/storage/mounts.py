@@ -68,6 +68,10 @@ class Paths(LocalPaths, Protocol):
         """Return the names of the volumes that a service was last deployed with, by their paths in it."""
         ...
 
+    def find_host_path(self, app: str, service: str, target: str) -> str:
+        """Return the path of the host that the volume at a place of a service stands for, if it is known."""
+        ...
+
     def was_shared(self, app: str, path: str, target: str) -> bool:
         """Return whether an application was last deployed with a shared folder for a path."""
         ...
@@ -145,6 +149,9 @@ class NoPaths:
 
     def volumes_at(self, app: str, service: str) -> dict[str, str]:  # noqa: ARG002 - as above
         return {}
+
+    def find_host_path(self, app: str, service: str, target: str) -> str:  # noqa: ARG002 - as above
+        return ""
 
     def was_shared(self, app: str, path: str, target: str) -> bool:  # noqa: ARG002 - as above
         return False

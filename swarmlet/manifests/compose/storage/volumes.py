@@ -32,7 +32,7 @@ from swarmlet.model.names import few, to_node_name
 from swarmlet.model.paths import from_root, is_in
 from swarmlet.model.volume_paths import free_name, name_of, unique_name
 from swarmlet.model.volumes import FolderCopy
-from swarmlet.model.warning_classes import Chosen, Harmless, Tolerated
+from swarmlet.model.warning_classes import Chosen, Harmless
 from swarmlet.model.workload import MOST_VOLUMES
 
 #: Endings of names that files have, and folders do not.
@@ -282,11 +282,14 @@ class _Placing:
         """Yield a notice if a path gets a volume from another target: a similar path may have made that."""
         before = self._paths.volumes_at(self._app, service) if mount.is_path else {}
         places = [at for at, volume in before.items() if volume == self._names[mount.source]]
-        if places and from_root(mount.target) not in places:
-            yield classify(
-                Tolerated.OTHER_VOLUME,
-                mount.where.fault(f"now holds the data that {service} previously had at {places[0]}"),
-            )
+        if not places or from_root(mount.target) in places:
+            return
+        notice = f"now holds the data that {service} previously had at {places[0]}"
+        earlier = self._paths.find_host_path(self._app, service, places[0])
+        if earlier in {"", self._paths.whole(mount.source)}:
+            yield classify(Harmless.AS_ORIGINAL, mount.where.fault(notice))
+        else:
+            yield classify(Chosen.WITHOUT, mount.where.fault(f"{notice}, for the path {earlier}"), "volumes")
 
     def _copy(self, mount: Mount, workload: str, fields: Mapping[str, Value]) -> Value:
         """Return a file or folder that comes along with each start; with ``access`` nodes mount it."""
@@ -548,7 +551,7 @@ class _Placing:
         copy = shlex.join(["stratoswarm", "cp", f"{self._paths.whole(path)}/FILE", target])
         self.lost.append(
             classify(
-                Tolerated.OTHER_VOLUME,
+                Harmless.AS_BEFORE,
                 mount.where.fault(_IS_UNFOLLOWED.format(path=path, copy=copy, why=trouble or _IS_UNLISTED)),
             )
         )

@@ -93,12 +93,14 @@ async def test_faults_have_their_lines_and_a_missing_folder_and_name_are_told(tm
         assert "name" in str((await translated(client, manifest))["faults"])
 
 
-async def test_a_second_docker_run_is_told_what_it_replaces_or_does_not_share(tmp_path) -> None:
+async def test_a_second_docker_run_neither_replaces_an_app_nor_misses_its_volume_unasked(tmp_path) -> None:
     async with api(tmp_path) as client:
         first = await translated(client, "docker run -v downloads:/d redis")
         assert first["warnings"] == []
         await client.ask("POST", "/v1/deployments", first["request"])
-        (warning,) = (await translated(client, "docker run --name tv -v downloads:/d redis"))["warnings"]
-        assert "does not share downloads" in warning
-        (warning,) = (await translated(client, "docker run redis"))["warnings"]
-        assert "replaces the existing app redis" in warning
+        (fault,) = (await translated(client, "docker run --name tv -v downloads:/d redis"))["faults"]
+        assert "would not share downloads" in str(fault)
+        (fault,) = (await translated(client, "docker run redis"))["faults"]
+        assert "the app redis exists already" in str(fault)
+        again = await translated(client, "docker run --name redis -v downloads:/d redis")
+        assert (again["faults"], again["request"]["app"]) == ([], "redis")

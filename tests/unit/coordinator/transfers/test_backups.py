@@ -5,15 +5,15 @@ from __future__ import annotations
 import contextlib
 from types import SimpleNamespace
 
+from swarmlet.coordinator.apps.runner import Job
 from swarmlet.coordinator.transfers.backups import copy_to_lender
-from swarmlet.coordinator.transfers.jobs import Job
 from swarmlet.link.stream_targets import ArchiveTarget
 from swarmlet.model.backup_layout import COORDINATOR
 from swarmlet.model.membership import NodeState
 
 
 async def test_a_backup_is_stalled_while_any_node_that_it_still_needs_is_down(monkeypatch) -> None:
-    job, stalled = Job("1", "the backup of shop", ["db"], can_cancel=True), []
+    job, stalled = Job("1", "the backup of shop"), []
     states = {"pi": NodeState.READY, "nas": NodeState.DOWN, "mini": NodeState.READY}
     nodes = {name: SimpleNamespace(name=name, node_uid=name, state=state) for name, state in states.items()}
 

@@ -6,6 +6,7 @@ import asyncio
 
 import pytest
 
+from swarmlet.coordinator.apps.operations import Claim
 from swarmlet.coordinator.nodes.volume_records import volumes_command
 from swarmlet.coordinator.transfers import schedule
 from swarmlet.coordinator.transfers.application_lookup import application_of
@@ -69,7 +70,10 @@ async def test_a_backup_that_is_overdue_or_fails_is_told_and_not_tried_again_at_
             volumes_command(node, (Kept("db", 0, "data", 1, 0, 1),), parts.clock.wall_ms())
         )
         transfers, moved = services_of(parts, client.nodes, QuietMesh()).transfers, asyncio.Event()
-        transfers.jobs.start("move", "a move that hangs", ["db"], lambda _job: moved.wait())
+        move = transfers.jobs.add(
+            "move", "a move that hangs", Claim.of_rows(parts.cluster.workloads.values())
+        )
+        transfers.jobs.launch(move, lambda _job: moved.wait())
         transfers.look()
         assert transfers.notes() == ()
         with monkeypatch.context() as patch:

@@ -3,7 +3,7 @@
 import asyncio
 from types import SimpleNamespace
 
-from swarmlet.coordinator.transfers.jobs import Job
+from swarmlet.coordinator.apps.runner import Job
 from swarmlet.coordinator.transfers.steps import Steps
 
 
@@ -18,9 +18,7 @@ async def test_a_hold_ends_only_after_the_scheduler_has_dropped_its_reason() -> 
         asyncio.get_running_loop().call_soon(plan)
 
     steps = Steps(cluster, None, None, None, None, SimpleNamespace(boot=float), wake)
-    async with steps.holding(
-        Job("1", "the restore", ["db"], can_cancel=False), [("db", 0)], "its data is being restored"
-    ):
+    async with steps.holding(Job("1", "the restore"), [("db", 0)], "its data is being restored"):
         await asyncio.sleep(0)
         assert row.pending_reason == "its data is being restored"
     assert row.pending_reason == ""

@@ -61,11 +61,14 @@ async def test_every_way_into_a_privileged_application_is_closed_to_an_operator(
         )
 
 
-async def test_a_restore_warns_about_the_privileges_that_it_adds(tmp_path) -> None:
-    restore = "POST", "/v1/restores", {"deployment": deployment(HUB, dry_run=True)[2], "trees": []}
+async def test_a_restore_needs_the_flag_for_the_privileges_that_it_adds(tmp_path) -> None:
+    def restore(**flags):
+        return "POST", "/v1/restores", {"deployment": deployment(HUB, dry_run=True, **flags)[2], "trees": []}
+
     async with lab(tmp_path) as one:
         admin = await one.far.token("root2", Granted.ADMIN)
-        assert "amounts to root: privileged" in (await one.say(*restore, admin))[1]
+        assert "SWL-553" in (await one.say(*restore(privileged=False), admin))[1]
+        assert (await one.say(*restore(), admin))[0] == 200
 
 
 async def test_an_administrator_needs_the_flag_for_each_new_right_and_no_label(tmp_path) -> None:

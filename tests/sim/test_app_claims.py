@@ -1,0 +1,115 @@
+"""What a command says of an app's data is true, and what would lose some is refused."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+
+from swarmlet.client.api.deployments import DeploymentsRoutes
+from tests.sim.app_life.world import open_world
+from tests.sim.test_app_data import deploy, find, refused, service, write_file
+
+NIGHTLY = {"schedule": "0 4 * * *", "folder": "backups"}
+
+
+def test_a_backup_without_a_stopped_service_is_written_but_fails_unless_that_is_accepted() -> None:
+    with open_world() as world:
+        deploy(world, {"db": service("pg:1", "data:/data"), "web": service("web:1", "files:/files")})
+        world.run_well("stop", "shop/web")
+        for place in (("one.tar",), ("--folder", "backups")):
+            said = refused(world, "backup", "shop", *place)
+            assert "SWL-567: the backup of shop is done, but it lacks the volumes of web" in said
+        assert len([*world.folder.glob("**/*.tar")]) == 2
+        assert "lacks the volumes of web" in world.run_well("backup", "shop", "two.tar", "--partial")
+        assert "lacks the volumes of web" in world.run_well(
+            "backup", "shop", "--folder", "backups", "--partial"
+        )
+
+
+def test_a_schedule_has_to_exclude_the_network_share_that_its_backups_lack() -> None:
+    share = {"type": "nfs", "device": ":/films", "o": "addr=192.0.2.9"}
+
+    def plan(world, **backup):
+        services = {"db": service("pg:1", "data:/data", "films:/films")}
+        file = {"services": services, "volumes": {"data": {}, "films": {"driver_opts": share}}}
+        (world.folder / "compose.yaml").write_text(json.dumps(file | {"x-backup": NIGHTLY | backup}))
+        return world.run("deploy", "-p", "shop", "--no-adopt", "--privileged", "--dry-run").output
+
+    with open_world() as world:
+        assert "add  exclude: [films]  to  x-backup" in plan(world)
+        assert "exclude" not in plan(world, exclude=["films"])
+
+
+def test_a_fresh_clone_deletes_no_file_from_a_volume_unasked() -> None:
+    with open_world() as world:
+        (world.folder / "uploads").mkdir()
+        for name in (".gitkeep", "cat.jpg", "dog.jpg"):
+            (world.folder / "uploads" / name).write_text(name)
+        services = {"web": {"image": "web:1", "restart": "always", "volumes": ["./uploads:/uploads"]}}
+        (world.folder / "compose.yaml").write_text(json.dumps({"name": "shop", "services": services}))
+        world.run_well("deploy", "--no-adopt")
+        (world.folder / "uploads/dog.jpg").unlink()
+        assert "this deletes dog.jpg from the volume uploads" in world.run_well("deploy", "--no-adopt")
+
+        (clone := world.folder / "clone/uploads").mkdir(parents=True)
+        (clone / ".gitkeep").write_text(".gitkeep")
+        shutil.copy(world.folder / "compose.yaml", clone.parent)
+        os.chdir(clone.parent)  # the world goes back to the earlier folder
+        before = find(world, "web:1")
+        said = refused(world, "deploy", "--no-adopt")
+        assert "this would delete cat.jpg from the volume uploads" in said
+        assert find(world, "web:1") is before
+        assert "this deletes cat.jpg" in world.run_well("deploy", "--no-adopt", "--overwrite", "uploads")
+
+
+@pytest.mark.parametrize(("node", "is_cordoned"), [("a", False), ("b", False), ("b", True)])
+def test_a_new_app_starts_on_the_confirmed_node_or_on_none(monkeypatch, node, is_cordoned) -> None:
+    apply, confirmed = DeploymentsRoutes.apply, {"db": node, "web": node}
+    monkeypatch.setattr(
+        DeploymentsRoutes, "apply", lambda api, one: apply(api, replace(one, confirmed=confirmed))
+    )
+    with open_world() as world:
+        if is_cordoned:
+            world.run_well("nodes", "cordon", node)
+        write_file(world, {"db": service("pg:1", "data:/data"), "web": service("web:1")})
+        _, said = world.run("deploy", "--no-adopt")
+        assert [one.node for one in world.list_running()] == ([] if is_cordoned else [node, node]), said
+        assert ("the plan to start db on b no longer holds" in said) is is_cordoned
+
+
+def test_the_clock_of_a_node_does_not_decide_which_copy_of_a_volume_counts() -> None:
+    with open_world() as world:
+        deploy(world, {"db": service("pg:1", "data:/data")}, **{"x-together": False})
+        old = find(world, "pg:1")
+        old.append("data", "wrote old")
+        other = world.nodes["b" if old.node == "a" else "a"]
+        other.engine.volumes._clock = SimpleNamespace(
+            wall_ms=lambda: world.clock.wall_ms() - 86_400_000, boot=world.clock.boot
+        )
+        world.run_well("migrate", "shop/db", "--to", other.name, "--leave-volumes")
+        world.sleep(30)
+        find(world, "pg:1").append("data", "wrote new")
+        world.run_well("stop", "--app", "shop")
+        world.sleep(30)
+        world.run_well("start", "shop")
+        assert find(world, "pg:1").read("data", "wrote") == ("new",)
+
+
+def test_services_that_wait_for_each_other_do_not_lose_their_order_to_their_data() -> None:
+    def pinned(image, volume, node):
+        return service(image, volume) | {
+            "deploy": {"placement": {"constraints": [f"node.hostname == {node}"]}}
+        }
+
+    with open_world() as world:
+        apart = {"db": pinned("pg:1", "data:/data", "a"), "web": pinned("web:1", "files:/files", "b")}
+        deploy(world, apart, **{"x-together": False})
+        free = {"db": service("pg:1", "data:/data"), "web": service("web:1", "files:/files")}
+        deploy(world, free, **{"x-together": False})
+        write_file(world, free | {"web": free["web"] | {"depends_on": ["db"]}})
+        assert "web would not wait for its  depends_on" in refused(world, "deploy", "--no-adopt")
