@@ -83,7 +83,11 @@ MEANINGS = {
     Ailment.UNWRITABLE: Meaning(
         "the node cannot write to its disk", "check the node's system log", idle=True
     ),
-    Ailment.FULL: Meaning("the node's disk is full", "stop the workload that is filling the disk", idle=True),
+    Ailment.FULL: Meaning(
+        "the node's disk is full",
+        "stratoswarm volume ls  shows the sizes of volumes; on the node,  swarmlet doctor  names the disk",
+        idle=True,
+    ),
     Ailment.ENGINE_FULL: Meaning(
         "the disk with the node's images and volumes is full", _FREE_ENGINE_DISK, idle=True
     ),

@@ -45,6 +45,20 @@ def test_a_schedule_has_to_exclude_the_network_share_that_its_backups_lack() -> 
         assert "exclude" not in plan(world, exclude=["films"])
 
 
+@pytest.mark.parametrize("lender", ["a", "nas"])
+def test_a_first_deployment_says_if_data_and_backups_are_on_one_node(lender) -> None:
+    with open_world() as world:
+        node = world.nodes[lender]
+        node.share("usb")
+        world.wait_for(node.cut_power())
+        world.wait_for(world.switch_on(node))
+        world.run_well("nodes", "cordon", "b")
+        said = deploy(
+            world, {"db": service("pg:1", "data:/data")}, **{"x-backup": NIGHTLY | {"folder": "usb"}}
+        )
+        assert ("a will have both the data of shop and its backups" in said) is (lender == "a")
+
+
 def test_a_fresh_clone_deletes_no_file_from_a_volume_unasked() -> None:
     with open_world() as world:
         (world.folder / "uploads").mkdir()

@@ -352,6 +352,14 @@ def return_to_a_restored_migration_after_a_bad_one(life: Life) -> None:
     life.deploy()
 
 
+@story
+def restart_during_a_bad_update_that_prunes(life: Life) -> None:
+    del life.file["db"]
+    life.mishap = Mishap("overlap", 3)
+    life.deploy_bad("web", prune=True)
+    life.restart()
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:

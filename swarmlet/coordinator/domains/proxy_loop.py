@@ -91,7 +91,10 @@ class ProxyLoop:
         run = replica and (replica.assignment_id, replica.restarts)
         proxies, domains = (
             [row.spec.proxy for row in directory.proxies],
-            [(site.domain, site.is_closed, site.is_guarded) for site in directory.sites],
+            [
+                (site.domain, site.is_closed, site.is_guarded)
+                for site in (*directory.sites, *directory.list_vacant_sites())
+            ],
         )
         return (
             run,
@@ -140,6 +143,7 @@ class ProxyLoop:
                 faults[name] = str(fault)
         claims = await ingress_paths(self._services)
         routed, status.claimed = with_closed(sites, claims), tuple(domain for _, domain in claims)
+        routed += self._services.network.directory.list_vacant_sites()
         while refusal := await _refusal_of(
             client, caddy_config(proxy, routed, brought, dashboard, read_neighbours())
         ):

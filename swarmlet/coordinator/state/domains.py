@@ -94,6 +94,20 @@ def sites_of(
     return [_site([*shared[place].values()]) for place in sorted(shared)]
 
 
+def list_vacant(taken: Collection[str], stopped: Iterable[WorkloadRecord]) -> list[Site]:
+    """Return a closed site for each domain of a stopped app whose name is not ``taken``, even by a wildcard.
+
+    It only tells visitors that the app does not run: any other app may claim the name. A certificate from a
+    secret is left out, so that the secret can be removed.
+    """
+    vacant: dict[tuple[str, str, bool], Site] = {}
+    for domain, row in _claims(row for row in stopped if not row.rollout.dropped):
+        names = {domain.name, f"*.{domain.name.partition('.')[2]}"}
+        if names.isdisjoint(taken) and not (domain.certificate or domain.name.startswith("*")):
+            vacant.setdefault(place_of(domain), _site([(domain, row)]))
+    return [*vacant.values()]
+
+
 def stopped_claimants(cluster: ClusterState, workload_ids: Iterable[str]) -> list[WorkloadRecord]:
     """Return the stopped workloads among some that have domains and no successor, newest first.
 

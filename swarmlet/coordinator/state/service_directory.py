@@ -16,7 +16,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.feasibility.user_scopes import has_workload
-from swarmlet.coordinator.state.domains import Site, place_of, sites_of, with_certificates
+from swarmlet.coordinator.state.domains import Site, list_vacant, place_of, sites_of, with_certificates
 from swarmlet.coordinator.state.targets import Target, TargetKind, serves, workload_target
 from swarmlet.link.network_messages import PROXY_APP
 from swarmlet.model.network_spec import Domain
@@ -295,6 +295,10 @@ class ServiceDirectory:
         rows = sorted((row for name in self._claimants for row in self._namesakes[name]), key=_rank_by_age)
         sites = sites_of(rows, self._ended, self._stopped)
         return [site for site in sites if site.domain.name != self.dashboard]
+
+    def list_vacant_sites(self) -> list[Site]:
+        """Return the domains of stopped apps that nothing else serves; only the proxy knows of these."""
+        return list_vacant({self.dashboard, *(site.domain.name for site in self.sites)}, self._stopped)
 
     @cached_property
     def site_at(self) -> Mapping[tuple[str, str, bool], Site]:

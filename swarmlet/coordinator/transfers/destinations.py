@@ -165,6 +165,18 @@ def folder_warnings(
     return tuple(dict.fromkeys(Harmless.FAILS_OPENLY.note(str(note)) for note in notes if note))
 
 
+def warn_of_one_disk(
+    cluster: ClusterState, app: str, policy: BackupPolicy, node: NodeRecord
+) -> Iterator[WarningText]:
+    """Yield advice if the backups of an app stay on the node that has its data, and only there."""
+    lender = _find_ready_lender(cluster, policy)
+    is_copied = copier_of(cluster) and not misses_folder(cluster, node.node_uid, policy.folder)
+    if lender and lender.node_uid == node.node_uid and not is_copied:
+        yield Harmless.ADVICE.note(
+            f"{node.name} will have both the data of {app} and its backups. If that node is lost, so are they"
+        )
+
+
 def offsite_warnings(cluster: ClusterState) -> tuple[WarningText, ...]:
     """Return a warning for all data of running apps that does not reach the off-site copies by itself."""
     scheduled = schedules(cluster)

@@ -156,12 +156,16 @@ class Life:
         image = f"{self.file[name].image.partition(':')[0]}:{next(self._numbers)}bad"
         file, began = {**self.file, name: self.file[name]._replace(image=image)}, len(self._programs)
         others, is_sure = [other for other in file if other != name], self.is_calm and not self.mishap
+        overlaps = not self.is_calm
 
         def whole(app: App) -> list[App]:
             started = {one.service for one in self._programs[began:] if one.image in _list_images(file)}
             choices = [started - {name}] if is_sure else _list_subsets(others)
             back = [(app.fail_to_deploy(file, opened), opened) for opened in choices]
-            return [after for one, opened in back for after in (one, one.keep_renames(file, opened))]
+            ends = [after for one, opened in back for after in (one, one.keep_renames(file, opened))]
+            # An unfinished deployment may have added a service, whose data then gets a new image.
+            added = {one: file[one] for one in others if overlaps and one not in JOBS and file[one].volume}
+            return [*ends, *(one._replace(current=added | one.current, previous={}) for one in ends if added)]
 
         self._deploy("bad deploy", file, ("--prune",) * prune, whole)
 
@@ -184,9 +188,10 @@ class Life:
 
     def roll_back(self) -> None:
         succeeds = None if self.strangers else True  # one may have the name of a service that was pruned
-        self._perform(
-            Operation("rollback", ("rollback", "shop"), lambda app: [app.roll_back()], succeeds=succeeds)
-        )
+        overlaps, words = not self.is_calm, ("rollback", "shop")
+        self._perform(Operation("rollback", words, lambda app: [app.roll_back()], succeeds=succeeds))
+        if overlaps:  # a second rollback may return to a bad deployment that this one has ended
+            self.states = _drop_repeats([app._replace(previous={}) for app in self.states])
 
     def restart(self) -> None:
         self._perform(Operation("restart", ("restart", "--app", "shop")))

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -38,14 +39,15 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import find_latest
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.workload_status import ALREADY_DONE
-from swarmlet.coordinator.transfers.destinations import folder_warnings
+from swarmlet.coordinator.transfers.destinations import folder_warnings, warn_of_one_disk
+from swarmlet.errors import SwarmletError
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import (
     DeployRequest,
 )
 from swarmlet.model.spec import Mode
-from swarmlet.model.warning_classes import Harmless
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec, privileges_of
 
 #: Most replicas for which a dry run looks for a node.
@@ -99,6 +101,7 @@ def _deployment_view(
     backups = folder_warnings(
         cluster, request.app or "this workload", (one.backup or None for one in request.workloads)
     )
+    backups += tuple(_warn_of_one_disk(cluster, request.app, diffs))
     # A section has no people, so limited people get no such warning.
     others = limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
     files = warn_of_writable_files(cluster, diffs)
@@ -110,6 +113,18 @@ def _deployment_view(
         dry_run=request.dry_run,
         warnings=(*backups, *apart, *files, *(() if request.prune else others)),
     )
+
+
+def _warn_of_one_disk(cluster: ClusterState, app: str, diffs: Sequence[Difference]) -> Iterator[WarningText]:
+    """Yield advice if an app that gets new volumes runs on the node that has its backups."""
+    policy = next(
+        (diff.spec.backup for diff in diffs if diff.spec.backup and diff.spec.backup.schedule), None
+    )
+    new = [diff.spec for diff in diffs if diff.change is Change.CREATE and diff.spec.together]
+    if policy and any(spec.volumes and not cluster.homes.has_any(spec.name) for spec in new):
+        with contextlib.suppress(SwarmletError):  # no node fits any more
+            if (seat := seat_for(cluster, pool_of(cluster), app, new)) and seat.node:
+                yield from warn_of_one_disk(cluster, app, policy, seat.node)
 
 
 async def show_dry_run(

@@ -94,16 +94,19 @@ def update(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
     if request.spec.mode is not Mode.DAEMON and request.spec.replicas != workload.wanted:
         rollout = sized(rollout, workload.numbers, request.spec.replicas)
     rollout = replace(rollout, revision=workload.rollout.revision + 1)
-    rollout = replace(
-        rollout,
-        deployed_ms=at_ms if request.joint else 0,
-        image_check=request.image_check,
-        port_check=request.port_check,
+    is_restart, before = not (isinstance(command, Deploy) and command.aim), workload.rollout
+    is_on_trial = (
+        before.deployed_ms and before.phase is not Phase.SETTLED and workload.version == before.newest
     )
+    # A restart or a new secret does not take a version out of its unfinished deployment.
+    if is_restart and is_on_trial and apps.are_kept(db):
+        checks, deployed_ms = (before.image_check, before.port_check), before.deployed_ms
+    else:
+        checks, deployed_ms = (request.image_check, request.port_check), at_ms if request.joint else 0
+    rollout = replace(rollout, deployed_ms=deployed_ms, image_check=checks[0], port_check=checks[1])
     wanted = VersionRecord(request.workload_id, rollout.newest, request.spec, request.env)
     version_history.add(db, workload, wanted, command)
     if request.at_once:
-        is_restart = not (isinstance(command, Deploy) and command.aim)
         rollout = replace(rollout, at_once=True, next=workload.rollout.next if is_restart else None)
     if request.final:
         rollout = replace(rollout, good=None, previous=None, probation=None)

@@ -79,7 +79,7 @@ PLAIN = {
     "HostMount": "source path read_only propagation",
     "Folder": "path read_only host_path",
     "BackupPolicy": "command schedule timezone keep before_deploy include exclude",
-    "Pulled": "digest since_ms checked_ms tried trouble every timezone steps",
+    "Pulled": "digest since_ms checked_ms tried trouble every timezone steps late_steps steps_since_ms",
     "Step": "name command env entrypoint user never_root read_only directory mounts pushed",
     "PairingRequest": "on",
     "ApiPortRequest": "on address",
