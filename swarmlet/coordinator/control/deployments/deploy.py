@@ -34,7 +34,6 @@ from swarmlet.coordinator.control.deployments.applications import (
     seat_for,
 )
 from swarmlet.coordinator.control.deployments.compose_placement import place_app
-from swarmlet.coordinator.control.deployments.deleted_files import check_deletions
 from swarmlet.coordinator.control.deployments.dependents import with_dependents
 from swarmlet.coordinator.control.deployments.differences import (
     Difference,
@@ -178,7 +177,7 @@ async def planned(
     if is_by_user:
         refuse_foreign_data(specs)
         refuse_lost_order(cluster, request, specs)
-        warnings += await check_deletions(context, request, diffs)
+        warnings += await _check_deletions(context, request, diffs)
     volume_users.refuse_split(cluster, () if occasion.is_held else specs)
     refuse_offsite(context.access, (diff.spec for diff in diffs))  # also those that it would prune
     warnings += tuple(host_names.still_connected(cluster, diffs))
@@ -243,6 +242,16 @@ def _with_leaving(
     leaving = {row.spec.own_name: Difference(Change.REMOVE, row.spec, row) for row in rows}
     leaving |= {diff.spec.own_name: diff for diff in diffs if diff.change is Change.REMOVE}
     return [*(diff for diff in diffs if diff.spec.own_name not in leaving), *leaving.values()]
+
+
+async def _check_deletions(
+    context: Context, request: DeployRequest, diffs: Sequence[Difference]
+) -> tuple[WarningText, ...]:
+    if not any(volume.listing for diff in diffs for volume in diff.spec.volumes):
+        return ()
+    from swarmlet.coordinator.control.deployments import deleted_files  # noqa: PLC0415 - few apps need it
+
+    return await deleted_files.check_deletions(context, request, diffs)
 
 
 def _choose_nodes(
