@@ -25,7 +25,7 @@ type Update = {
 };
 type Domain = { name: string; path: string; url: string; state: string; why: string; issuer: string; expires_ms: number | null };
 type Workload = {
-  workload_id: string; name: string; state: string; reason: string; condition: string; down: boolean; held?: boolean;
+  workload_id: string; name: string; state: string; reason: string; condition: string; down: boolean; held?: boolean; taken_back?: boolean;
   wanted: number; running: number; succeeded: number; version: number; created_ms: number; remedy?: string; listens: boolean | null;
   spec: Spec; assignments: Replica[]; update?: Update | null; links?: { url: string }[]; network?: { domains: Domain[] };
 };

@@ -17,6 +17,7 @@ from swarmlet.client.reporter import Reporter
 from swarmlet.client.transport import AWAY, Joined
 from swarmlet.errors import Code, SwarmletError, error, retold
 from swarmlet.model.backups import (
+    FIRST_STAGE,
     INTERRUPTED,
     MoveRequest,
     RestorePlan,
@@ -105,7 +106,7 @@ def until_ended(
             raise error(Code.TRANSFER_FORGOTTEN, name=job.name)
         for note in now.notes[len(last.notes) :] if with_notes else ():
             reporter.say(note)
-        if now.stage != last.stage and not now.ended:
+        if now.stage not in {last.stage, FIRST_STAGE} and not now.ended:
             reporter.say(now.stage)
             progress = Progress(now.stage, reporter)
         elif now.size:

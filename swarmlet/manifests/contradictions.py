@@ -357,7 +357,8 @@ def _volumes(request: SubmitRequest) -> Iterator[FieldFault]:
             "a workload with volumes needs a name, so that later versions can find the volumes",
             "--name db",
         )
-    if request.volumes and request.update.order is Order.START_FIRST:
+    # In an app that runs together, it still lets a migration run before the old replica stops.
+    if request.volumes and request.update.order is Order.START_FIRST and not request.together:
         yield FieldFault(
             "update.order",
             "update.order: start-first cannot be combined with volumes, because two replicas cannot use a "

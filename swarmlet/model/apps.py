@@ -68,6 +68,8 @@ def state_of_app(members: Sequence[tuple[str, WorkloadRow | WorkloadView]]) -> t
     """Return the state of an app and the reason, from its workloads and their names."""
     is_serving = any(shown_state(item) == "running" for _, item in members)
     deciding = [(name, item) for name, item in members if not (is_serving and _is_offline_schedule(item))]
+    # The failure of a job whose deployment was rolled back says nothing about what runs now.
+    deciding = [(name, item) for name, item in deciding if not item.taken_back] or deciding
     name, worst = min(deciding, key=lambda member: _rank(shown_state(member[1])))
     state = str(shown_state(worst))
     if state == "stopped" and any(shown_state(item) in {"running", "scheduled"} for _, item in members):

@@ -24,6 +24,8 @@ from swarmlet.model.workload import MOST_REPLICAS
 BACKUP_NAME: Final = re.compile(r"([a-z0-9-]+)-(\d{8}T\d{6}Z)\.tar")
 #: The most backups in the list of a folder.
 MOST_LISTED: Final = 2000
+#: The stage of a transfer that has not reported one yet.
+FIRST_STAGE: Final = "begins"
 #: Errors after which a transfer goes on: a connection ended, or a node has not yet noticed that.
 INTERRUPTED: Final = frozenset({Code.NODE_UNREACHABLE, Code.TRANSFER_INTERRUPTED, Code.COPY_UNDER_WAY})
 _Folders = Annotated[

@@ -140,6 +140,7 @@ class WorkloadRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     update: UpdateRow | UnsetType | None = UNSET
     links: tuple[Link, ...] = ()
     unplaced: int = 0
+    taken_back: bool | UnsetType = UNSET
 
 
 def shown_wanted(item: "WorkloadRow | WorkloadView") -> int:

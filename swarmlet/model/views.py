@@ -470,6 +470,7 @@ class WorkloadView(View, frozen=True, kw_only=True):
     condition: str = ""
     listens: bool | None = None
     dropped: str | UnsetType = UNSET  # ``pruned`` or ``removed``: it is no longer a part of its app
+    taken_back: bool | UnsetType = UNSET  # the run of a job whose deployment was rolled back
     # It waits while its data is moved or restored, or while its node looks for a new leader; lists lack it.
     held: bool | UnsetType = UNSET
     unplaced: int = 0  # nodes that should have a replica of this daemon, and that ``wanted`` does not count

@@ -12,15 +12,30 @@ from msgspec.structs import replace
 
 from swarmlet.client.api.deployments import DeploymentsRoutes
 from tests.sim.app_life.world import open_world
-from tests.sim.test_app_data import deploy, find, refused, service, write_file
+from tests.sim.test_app_data import deploy, find, list_images, refused, service, write_file
 
 NIGHTLY = {"schedule": "0 4 * * *", "folder": "backups"}
 
 
-def test_a_backup_without_a_stopped_service_is_written_but_fails_unless_that_is_accepted() -> None:
+def test_a_backup_has_a_stopped_service_and_a_restore_leaves_it_idle() -> None:
     with open_world() as world:
         deploy(world, {"db": service("pg:1", "data:/data"), "web": service("web:1", "files:/files")})
+        find(world, "web:1").append("files", "wrote cat")
         world.run_well("stop", "shop/web")
+        world.run_well("backup", "shop", "one.tar")
+        world.run_well("rm", "shop", "--volumes", "--yes")
+        assert "web had no replicas when the backup was made" in world.run_well("restore", "one.tar")
+        assert list_images(world) == ["pg:1"]
+        world.run_well("scale", "shop/web", "1")
+        assert find(world, "web:1").read("files", "wrote") == ("cat",)
+
+
+def test_a_backup_without_a_service_that_has_no_replicas_is_written_but_fails_unless_that_is_accepted() -> (
+    None
+):
+    with open_world() as world:
+        deploy(world, {"db": service("pg:1", "data:/data"), "web": service("web:1", "files:/files")})
+        world.run_well("scale", "shop/web", "0")
         for place in (("one.tar",), ("--folder", "backups")):
             said = refused(world, "backup", "shop", *place)
             assert "SWL-567: the backup of shop is done, but it lacks the volumes of web" in said
@@ -127,3 +142,57 @@ def test_services_that_wait_for_each_other_do_not_lose_their_order_to_their_data
         deploy(world, free, **{"x-together": False})
         write_file(world, free | {"web": free["web"] | {"depends_on": ["db"]}})
         assert "web would not wait for its  depends_on" in refused(world, "deploy", "--no-adopt")
+
+
+def migrating(job: str, **web):
+    waits = {"depends_on": {"migrate": {"condition": "service_completed_successfully"}}}
+    return {"migrate": {"image": f"migrate-job:{job}", "volumes": ()}, "web": service("web:1") | waits | web}
+
+
+def test_the_name_of_a_job_that_several_apps_have_means_none_of_them() -> None:
+    with open_world() as world:
+        for app in ("shop", "blog"):
+            deploy(world, migrating("1"), name=app)
+        assert "stratoswarm trigger blog/migrate" in deploy(world, migrating("1"), name="blog")
+        assert "blog/migrate, shop/migrate" in refused(world, "trigger", "migrate")
+
+
+def test_an_app_that_serves_again_after_a_failed_migration_is_running() -> None:
+    with open_world() as world:
+        deploy(world, migrating("1"))
+        deploy(world, migrating("1", image="web:2"))
+        write_file(world, migrating("2bad", image="web:3"))
+        refused(world, "deploy", "--no-adopt")
+        (app,) = json.loads(world.run_well("apps", "-q", "-o", "json"))["items"]
+        assert app["state"] == "running"
+        assert "so this goes from revision 2 to 1" in world.run_well("rollback", "shop")
+
+
+def test_a_renamed_database_that_keeps_its_new_image_answers_to_its_old_name_too() -> None:
+    def find_names() -> tuple[str, ...]:
+        return find(world, "pg:2").job.assignment.spec.together.names
+
+    with open_world() as world:
+        deploy(world, {"db": service("pg:1", "data:/data"), **migrating("1")})
+        renamed = {"postgres": service("pg:2", "data:/data"), **migrating("2bad", image="web:2")}
+        renamed["migrate"]["depends_on"] = ["postgres"]
+        write_file(world, renamed)
+        refused(world, "deploy", "--no-adopt")
+        assert (list_images(world), find_names()) == (["pg:2", "web:1"], ("postgres", "db"))
+        world.run_well("stop", "--app", "shop")
+        world.run_well("start", "shop")
+        assert (find_names(), world.compare_records()) == (("postgres", "db"), "")
+
+
+def test_a_migration_runs_first_although_the_service_that_waits_for_it_has_a_volume() -> None:
+    first = {"volumes": ["files:/files"], "deploy": {"update_config": {"order": "start-first"}}}
+    with open_world() as world:
+        deploy(world, migrating("1", **first))
+        before = find(world, "web:1")
+        write_file(world, migrating("2bad", image="web:2", **first))
+        said = refused(world, "deploy", "--no-adopt")
+        assert "runs before the old version stops" in said
+        assert "two replicas cannot share a volume" in said
+        assert find(world, "web:1") is before
+        deploy(world, migrating("3", image="web:3", **first))
+        assert list_images(world) == ["web:3"]

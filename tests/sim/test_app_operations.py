@@ -52,18 +52,19 @@ OPERATIONS = {
 }
 
 
+@pytest.mark.parametrize("first", [1, 2, 3])
 @pytest.mark.parametrize("name", OPERATIONS)
-def test_a_new_leader_completes_an_operation_from_any_step(name) -> None:
+def test_a_new_leader_completes_an_operation_from_any_step(name, first) -> None:
     with begin_life() as life:
-        for step in itertools.count(1):
+        for step in itertools.count(first, 3):
             life.file.pop("migrate", None)
             deploy_twice(life)
             known = life.world.read_store().operations
             life.mishap, deaths = Mishap("leader", step), life.world.deaths
             OPERATIONS[name](life)
+            assert life.last_code == 0, life.story[-1]
             (stored,) = (one for one in life.world.read_store().operations if one not in known)
             assert (stored.read_view().ended, stored.read_view().code, stored.plan) == (True, "", b"")
-            assert life.last_code == 0, life.story[-1]
             if life.world.deaths == deaths:
                 break
         assert step > 3

@@ -85,7 +85,10 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         render.advise("next: ", next_step or error(Code.VOLUME_LOST, volume=name).next)
     for volume in (one for one in volumes.items if one.leftover and args.output in ("table", "wide")):
         command = f"stratoswarm volume rm {_full_name(volume)} --node {volume.node}"
-        render.say(f"{volume.node} has an old copy of {_full_name(volume)}; to delete it:  {command}")
+        render.say(
+            f"{volume.node} has an unused copy of {_full_name(volume)}. After a restore or recovery, it"
+            f" may have writes that the backup lacked. To delete it:  {command}"
+        )
     if not volumes.items and args.output in ("table", "wide"):
         first = "there are no volumes yet; next: stratoswarm run --name db --volume data:/data IMAGE"
         render.say(f"{args.app} has no volumes; to see all: stratoswarm volume ls" if args.app else first)

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.operations import MOST_ENDED, Claim, Operation, Plan, Progress
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
-from swarmlet.model.backups import TransferView, describe_gaps
+from swarmlet.model.backups import FIRST_STAGE, TransferView, describe_gaps
 from swarmlet.model.digest import sha256_hex
 from swarmlet.model.warning_classes import Chosen, WarningText
 
@@ -31,7 +31,7 @@ class Job:
     """One operation while it runs."""
 
     def __init__(self, job_id: str, name: str) -> None:
-        self.view = TransferView(id=job_id, name=name, stage="begins")
+        self.view = TransferView(id=job_id, name=name, stage=FIRST_STAGE)
         self.locks = frozenset[str]()
         self.is_cancelled = False
         #: Whether it only waits for a node that is down. It then gives way to other jobs, such as a recovery.

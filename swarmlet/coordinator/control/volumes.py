@@ -31,6 +31,7 @@ from swarmlet.model.names import few
 from swarmlet.model.offsite import is_offsite
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
+from swarmlet.model.states import AssignmentState
 from swarmlet.model.volume_list import VolumeList, VolumeView
 from swarmlet.model.volumes import LOST, Kept, Key, NodeVolumes, key_of, name_folder_volume
 from swarmlet.model.workload import WorkloadSpec
@@ -311,7 +312,7 @@ def _last_use_ms(cluster: ClusterState, node: NodeRecord, kept: Kept) -> int:
         record.state_since_ms
         for record in records
         if record.node_uid == node.node_uid
-        and record.exit_code is not None
+        and (record.exit_code is not None or record.state is AssignmentState.LOST)
         and _mounts(cluster.version(record.workload_id, record.version).spec, record.replica, kept)
     )
     return max(kept.used_ms, *ends_ms, 0) if kept.used_ms else 0

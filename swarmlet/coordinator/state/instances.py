@@ -51,6 +51,14 @@ def list_users(cluster: ClusterState, key: Key) -> list[WorkloadRecord]:
     return sorted(users, key=lambda row: (bool(row.rollout.dropped), ends_by_itself(row.spec)))
 
 
+def is_taken_back(cluster: ClusterState, row: WorkloadRecord) -> bool:
+    """Return whether a workload is a job's latest run, and belongs to a deployment that was rolled back."""
+    instance, job = cluster.apps.instances.get(row.instance), row.spec.own_name
+    return (
+        instance is not None and job in instance.abandoned and instance.workloads.get(job) == row.workload_id
+    )
+
+
 def is_renamed(cluster: ClusterState, row: WorkloadRecord) -> bool:
     """Return whether a workload is of a service that its instance no longer has under that name."""
     return bool(row.instance) and find_latest(cluster.whole, row.instance, row.spec.own_name) is None

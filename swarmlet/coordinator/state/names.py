@@ -130,16 +130,22 @@ def _means_another(cluster: ClusterState, spec: WorkloadSpec) -> bool:
     """Return whether a workload's own name may lead to another application, by the rule of :func:`meant`."""
     newest_ms = -1
     for other in filter(None, map(cluster.workloads.get, cluster.names.elsewhere(spec.app, spec.own_name))):
-        if not is_over(cluster, other):
+        if _is_present(cluster, other):
             return True
         newest_ms = max(newest_ms, other.created_ms)
     ids = cluster.names.of(spec.app, spec.own_name) if newest_ms >= 0 else ()
     own = [*filter(None, map(cluster.workloads.get, ids))]
-    return bool(own) and all(row.created_ms < newest_ms and is_over(cluster, row) for row in own)
+    return bool(own) and all(row.created_ms < newest_ms and not _is_present(cluster, row) for row in own)
+
+
+def _is_present(cluster: ClusterState, row: WorkloadRecord) -> bool:
+    """Return whether a workload runs, or is a part of its app that has ended by itself, such as a job."""
+    is_part = bool(row.instance) and not (row.stopping or is_replaced(cluster, row))
+    return is_part or not is_over(cluster, row)
 
 
 def meant(cluster: ClusterState, reference: str) -> list[WorkloadRecord]:
-    """Return the workloads that an exact name means: the newest of each application, running ones first.
+    """Return the workloads that an exact name means: that of each application, unless it is stopped.
 
     A name without an application means the workload that has no application, if there is one.
     """
@@ -151,7 +157,7 @@ def meant(cluster: ClusterState, reference: str) -> list[WorkloadRecord]:
         ids = frozenset((*cluster.names.of("", own_name), *cluster.names.elsewhere("", own_name)))
         ids |= cluster.names.named(own_name)
     rows = sorted((cluster.workloads[item] for item in ids), key=lambda row: row.created_ms)
-    running = {row.spec.app: row for row in rows if not is_over(cluster, row)}
+    running = {row.spec.app: row for row in rows if _is_present(cluster, row)}
     if "" in running:
         return [running[""]]
     return list(running.values()) or rows[-1:]

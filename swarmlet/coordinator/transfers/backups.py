@@ -131,7 +131,7 @@ def without_command(cluster: ClusterState, application: Application) -> list[str
 
 
 def stopped_with_data(cluster: ClusterState, application: Application) -> list[str]:
-    """Return the stopped services of a running application that have volumes, which its backups lack."""
+    """Return the services that do not run, and whose volumes the backup of ``application`` lacks."""
     copied = {row.spec.name for row in application.workloads if not row.is_scaled_to_zero}
     left = (
         row for row in list_members(cluster, application.workloads[0].instance) if row.spec.name not in copied

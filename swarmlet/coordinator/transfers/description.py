@@ -10,6 +10,7 @@ from functools import partial
 import msgspec
 
 from swarmlet.coordinator.content_store import Content
+from swarmlet.coordinator.state.targets import serves
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.transfers.application_lookup import Application
 from swarmlet.coordinator.transfers.images import images_of, pushed_digests
@@ -27,7 +28,7 @@ from swarmlet.model.backup_layout import (
     IMAGES,
 )
 from swarmlet.model.redeploy_request import deployment_of
-from swarmlet.model.workload import content_of
+from swarmlet.model.workload import content_of, is_service
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree
 from swarmlet.transfer.sender import Sender
@@ -80,7 +81,14 @@ async def description_of(steps: Steps, application: Application) -> AsyncIterato
     images = [image for image in stored if image.digest in pushed.values()]
     digests = frozenset().union(*map(content_of, specs), *(image.content for image in images))
     ran = await images_of(steps, application.workloads)
-    idle = tuple(row.spec.own_name for row in application.workloads if row.is_scaled_to_zero)
+    rows = application.workloads
+    is_running = any(serves(row) for row in rows)  # a restore starts all of an app that was stopped
+    idle = tuple(
+        row.spec.own_name
+        for row in rows
+        if row.is_scaled_to_zero
+        or (is_running and row.stopping and not row.rollout.dropped and is_service(row.spec))
+    )
     instance = steps.cluster.apps.instances.get(application.workloads[0].instance)
     deployment = deployment_of(specs, ran.findings, instance.volumes if instance else {})
     deployment = msgspec.structs.replace(deployment, idle=idle or msgspec.UNSET)

@@ -209,8 +209,9 @@ def _obstacle(cluster: ClusterState, unit: Unit, target: NodeRecord) -> str:
     # A copy that was never used is what an interrupted move left.
     if any(volume.used_ms for volume in volumes_on(target, unit.owners)):
         return (
-            f"{target.name} has an older copy of the data, which the move would overwrite; to delete that"
-            f" copy, run  {removal(cluster, unit, target)}"
+            f"{target.name} has an unused copy of the data, which the move would overwrite. After a restore"
+            " or recovery, it may have writes that the backup lacked. To delete it, run"
+            f"  {removal(cluster, unit, target)}"
         )
     return why_unreachable(cluster, target)
 

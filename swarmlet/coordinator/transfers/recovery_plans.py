@@ -160,6 +160,11 @@ def extent(
     images = {spec.name: spec.image for spec in app.specs}
     earlier = (spec for spec in backup.specs if images.get(spec.name, spec.image) != spec.image)
     notes = [f"{spec.own_name} rolls back to the image {spec.image}" for spec in earlier]
+    names = {spec.own_name for spec in backup.specs} ^ {spec.own_name for spec in app.specs}
+    if names and not notes:
+        notes.append(
+            f"the app gets the services that it had in this backup, which differ in {few(sorted(names), 3)}"
+        )
     if lacking := sorted(map(short_name, _list_lacking(app, backup))):
         notes.append(f"{few(lacking, 3)} is not in this backup, and is not recovered")
     return (), tuple(notes)

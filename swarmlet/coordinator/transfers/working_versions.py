@@ -13,8 +13,9 @@ from msgspec.structs import replace
 from swarmlet.coordinator.apps.definitions import exact_image, fingerprint_job, is_job
 from swarmlet.coordinator.apps.records import Instance
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.instances import find_latest
+from swarmlet.coordinator.state.instances import find_latest, list_members
 from swarmlet.coordinator.state.job_results import find_done
+from swarmlet.coordinator.state.lost_volumes import loss_of
 from swarmlet.coordinator.state.rendering import find_definition, find_version, render, render_service
 from swarmlet.coordinator.state.safe_target import (
     SafeTarget,
@@ -26,20 +27,33 @@ from swarmlet.coordinator.state.safe_target import (
     writes_data,
 )
 from swarmlet.coordinator.state.stored_specs import Sealer
-from swarmlet.coordinator.transfers.application_lookup import Application
+from swarmlet.coordinator.transfers.application_lookup import Application, node_of
+from swarmlet.model.membership import NodeState
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Obstacle
 from swarmlet.model.warning_classes import Harmless, WarningText
-from swarmlet.model.workload import WorkloadSpec, with_current_domains, with_schedule_of
+from swarmlet.model.workload import WorkloadSpec, keeps_running, with_current_domains, with_schedule_of
 
 
 def for_backup(cluster: ClusterState, application: Application) -> Application:
-    """Return an application with the versions of its services, and the runs of its jobs, that worked."""
+    """Return an application with the versions of its services, and the runs of its jobs, that worked.
+
+    Its stopped services are among them.
+    """
     rows = [cluster.workloads.get(row.workload_id, row) for row in application.workloads]
     instance = cluster.apps.instances.get(rows[0].instance)
     if instance is None or not instance.target.services:
         return application._replace(workloads=tuple(_choose_alone(cluster, row) for row in rows))
+    stopped = (row for row in list_members(cluster, instance.instance_id) if row.stopping and row not in rows)
+    rows += (row for row in stopped if keeps_running(row.spec) and _can_be_read(cluster, row))
     return application._replace(workloads=tuple(_choose_of_instance(cluster, instance, rows)) or tuple(rows))
+
+
+def _can_be_read(cluster: ClusterState, row: WorkloadRecord) -> bool:
+    """Return whether all data of a stopped service is at hand; if not, that must not prevent a backup."""
+    nodes = filter(None, (node_of(cluster, row, number) for number in row.numbers))
+    is_lost = any(loss_of(cluster, row, number) for number in row.numbers)
+    return not is_lost and all(node.state is NodeState.READY for node in nodes)
 
 
 def _choose_alone(cluster: ClusterState, row: WorkloadRecord) -> WorkloadRecord:

@@ -15,7 +15,7 @@ from swarmlet.coordinator.sealing.copied_values import masked
 from swarmlet.coordinator.sealing.environment import shown_spec
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
-from swarmlet.coordinator.state.instances import is_renamed, list_members
+from swarmlet.coordinator.state.instances import is_renamed, is_taken_back, list_members
 from swarmlet.coordinator.state.lost_volumes import loss_on, why_lost
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.replicas import is_live, was_in_place
@@ -131,6 +131,7 @@ def workload_view(  # noqa: PLR0913 - listings leave some out
         reason=_shown_reason(status, status.reason),
         wanted=workload.wanted,
         unplaced=len(status.unplaced),
+        taken_back=is_taken_back(cluster, workload) or UNSET,
         running=status.running,
         exit_code=status.exit_code,
         created_ms=workload.created_ms,
@@ -219,6 +220,7 @@ def workload_row(
         reason=_shown_reason(status, status.reason or _why_taken_back(cluster, workload)),
         wanted=workload.wanted,
         unplaced=len(status.unplaced),
+        taken_back=is_taken_back(cluster, workload) or UNSET,
         running=status.running,
         spec=RunRow(spec.command, spec.image, spec.app, spec.mode, spec.restart),
         assignments=tuple(

@@ -163,9 +163,10 @@ class Life:
             choices = [started - {name}] if is_sure else _list_subsets(others)
             back = [(app.fail_to_deploy(file, opened), opened) for opened in choices]
             ends = [after for one, opened in back for after in (one, one.keep_renames(file, opened))]
-            # An unfinished deployment may have added a service, whose data then gets a new image.
+            # An earlier deployment whose added service has not failed yet stays, with its ports.
             added = {one: file[one] for one in others if overlaps and one not in JOBS and file[one].volume}
-            return [*ends, *(one._replace(current=added | one.current, previous={}) for one in ends if added)]
+            kept = (one._replace(current=_open_ports(added | one.current), previous={}) for one in ends)
+            return [*ends, *kept] if overlaps else ends
 
         self._deploy("bad deploy", file, ("--prune",) * prune, whole)
 
@@ -305,7 +306,9 @@ class Life:
         is_sure = is_undisturbed and operation.succeeds is not None
         is_whole = is_sure or (code == 0 and len(self._pending) == 1)
         self.states = _drop_repeats(whole if is_whole else [*whole, *self.states])
-        if not is_overlapped:
+        if is_overlapped:
+            self._left_jobs |= self._list_absent_jobs()
+        else:
             self._compare()
         return code
 
@@ -433,6 +436,10 @@ def _describe(name: str, part: Part, *, waits: bool) -> dict:
 
 def _expect_services(app: App) -> list[tuple[str, ...]]:
     return sorted((name, part.image, *filter(None, [part.volume])) for name, part in app.running.items())
+
+
+def _open_ports(file: File) -> File:
+    return {name: part._replace(port=None) for name, part in file.items()}
 
 
 def _list_images(file: File) -> set[str]:

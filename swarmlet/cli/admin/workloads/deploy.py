@@ -270,7 +270,8 @@ def follow_changes(items: Iterable[ChangeView], api: Api, render: Renderer, limi
             render.say(f"{result.item.name} {result.said}")
             changed.append(result.item)
         elif ends_by_itself(result.item.spec) and result.item.state in FINISHED:
-            render.say(f"to run it again:  stratoswarm trigger {result.item.name}")
+            again = f"stratoswarm trigger {result.item.spec.full_name}"
+            render.say(f"{result.item.name} is already done; to run it again:  {again}")
         elif result.item.condition:
             render.warn(
                 Harmless.AS_BEFORE.note(

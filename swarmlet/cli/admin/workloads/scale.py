@@ -166,8 +166,10 @@ def rollback(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     apps = set() if "/" in name else {name, to_node_name(name)} - {""}
     members = [item for item in api.workloads.list(ended=args.to is None).items if item.spec.app in apps]
     if members and args.to is None:
-        changes = api.deployments.roll_back(members[0].spec.app, AppRollbackRequest()).items
-        return _follow_changes({change.name: change for change in changes}, args, api, render)
+        view = api.deployments.roll_back(members[0].spec.app, AppRollbackRequest())
+        for warning in view.warnings:
+            render.warn(warning)
+        return _follow_changes({change.name: change for change in view.items}, args, api, render)
     # Versions belong to one service, which may have the name of its app.
     services = [item for item in members if not ends_by_itself(item.spec)]
     services = [item for item in services if item.spec.own_name in apps] or services

@@ -31,6 +31,7 @@ from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.names import to_node_name
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.versions import AppRollbackRequest
+from swarmlet.model.warning_classes import Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec, with_current_domains
 
 
@@ -60,6 +61,7 @@ async def roll_back_app(context: Context, name: str, request: AppRollbackRequest
     for tries_left in reversed(range(TRIES)):
         instance = find_instance(context, name)
         target = _choose_target(cluster, instance, request.revision or 0)
+        notes = () if request.revision else tuple(_describe_undone(cluster, instance, target))
         try:
             result = await _go_to(
                 context, instance, target, context.intent(request), is_undo=not request.revision
@@ -69,8 +71,19 @@ async def roll_back_app(context: Context, name: str, request: AppRollbackRequest
                 raise
             continue
         app = cluster.apps.apps[instance.app_id].name
-        return DeploymentView(app=app, items=tuple(_list_changes(cluster, result)))
+        return DeploymentView(app=app, items=tuple(_list_changes(cluster, result)), warnings=notes)
     raise AssertionError("the last try returns or raises")
+
+
+def _describe_undone(cluster: ClusterState, instance: Instance, target: Target) -> Iterator[WarningText]:
+    """Yield a notice if a rollback undoes an earlier deployment than the last one, which has failed."""
+    app = cluster.apps.apps[instance.app_id]
+    last, now = app.revisions[-1] if app.revisions else None, instance.target.revision
+    if last and last.failure and target.revision < now < last.target.revision:
+        yield Harmless.STATE.note(
+            f"revision {last.target.revision} of {app.name} had failed and was rolled back already, so this"
+            f" goes from revision {now} to {target.revision}: another rollback undoes that"
+        )
 
 
 def find_earlier(cluster: ClusterState, row: WorkloadRecord) -> int:

@@ -79,7 +79,7 @@ export function Usage({ of: workloads }) {
 
 /** @param {{ of: Volume }} props */
 export function LastBackup({ of: one }) {
-  if (one.leftover) return "not needed (old copy)";
+  if (one.leftover) return "unused copy; may have later writes than the restored one";
   if (!one.backed_up_ms) return html`<span class="warn">never</span>`;
   if (one.backup_offline) return html`<${Moment} ms=${one.backed_up_ms} />, on a node that is down`;
   return html`<${Moment} ms=${one.backed_up_ms} />${one.verified ? ", verified" : one.backup_missing ? ", deleted" : one.backup_removed && ", on a removed node"}`;

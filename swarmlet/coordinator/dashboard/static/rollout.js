@@ -54,7 +54,7 @@ export function Rollout({ name, changes, isPast, tookMs = null, children }) {
   });
   /** @param {string} result */
   const has = (result) => rows.some(({ progress }) => progress.result === result);
-  const wasRejected = rows.some(({ change, one }) => one?.update?.failed === change.version);
+  const wasRejected = rows.some(({ change, one }) => one?.update?.failed === change.version || one?.taken_back);
   const [title, state, words] = !isLive ? [`Deployment of ${name}`, "unknown", "unknown"]
     : has("failed") && isPast && !wasRejected ? [`${name} is not working now`, "failed", "failing"]
     : has("failed") ? [`The deployment of ${name} failed`, "failed", "failed"]

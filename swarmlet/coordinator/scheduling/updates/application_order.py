@@ -175,7 +175,12 @@ def describe_order(cluster: ClusterState, planned: Planned, plan: Iterable[Plann
 def _describe_exchange(spec: WorkloadSpec) -> str:
     if starts_first(spec):
         return "the new replica starts first"
-    used = {"a host port": own_ports(spec), "a device": spec.devices, "a host folder": spec.folders}
+    used: dict[str, object] = {
+        "a host port": own_ports(spec),
+        "a device": spec.devices,
+        "a host folder": spec.folders,
+    }
+    used["a volume"] = spec.volumes
     shared = next((name for name, value in used.items() if value and _asks_to_start_first(spec)), "")
     return "the old replica stops first" + (f", because two replicas cannot share {shared}" if shared else "")
 

@@ -116,6 +116,7 @@ def _give_up(
         render(cluster, instance, overlay(Target(), dict(sorted(left.items())))),
         {name: steer for name, steer in steers.items() if steer.workload_id not in ending},
     )
+    way.keep_old_names(safe.good)
     command = way.make_command(ACTOR)
     notes = (_tried(application, row) for row in way.stopped if row.spec.own_name in safe.target.services)
     return replace(command, adjust=(*command.adjust, *filter(None, notes)))

@@ -17,7 +17,7 @@ from swarmlet.coordinator.scheduling.updates.rollout import Next, go_back
 from swarmlet.coordinator.scheduling.updates.update_window import give_up
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import has_run
-from swarmlet.coordinator.state.instances import find_latest, list_history
+from swarmlet.coordinator.state.instances import find_latest, list_history, list_unstopped
 from swarmlet.coordinator.state.names import is_over, make_workload_id, may_hold_name
 from swarmlet.coordinator.state.rendering import find_definition
 from swarmlet.coordinator.state.stored_specs import Sealer
@@ -61,6 +61,24 @@ class WayBack:
             elif not member.stopping:
                 self._change(member, spec, steers.get(service))
         self._steer += (steer for service, steer in steers.items() if service not in specs)
+
+    def keep_old_names(self, good: Mapping[str, int]) -> None:
+        """Let each renamed service that stays answer to its old names: what goes back still uses those.
+
+        ``good`` has the definitions from before the deployment.
+        """
+        cluster, instance = self._cluster, self._instance
+        gone = sorted(good.keys() - self._target.services.keys())
+        definitions = filter(None, (find_definition(cluster, instance, name, good[name]) for name in gone))
+        earlier = {one.record.spec.name: one.record.spec.together for one in definitions}
+        for row in list_unstopped(cluster, instance.instance_id):
+            spec, before = cluster.whole_spec(row.workload_id), earlier.get(row.spec.name)
+            if before and spec.together and spec.own_name in self._target.services:
+                names = tuple(dict.fromkeys((*spec.together.names, *before.names)))
+                spec = replace(spec, together=replace(spec.together, names=names))
+                asked = self._sealer.asked(row.workload_id, spec)
+                self._update.append(replace(asked, at_once=True, final=True, returns=True))
+                self._aim = replace(self._aim, defines=(*self._aim.defines, spec.own_name))
 
     def _bring_job(self, row: WorkloadRecord | None, spec: WorkloadSpec, *, has_succeeded: bool) -> None:
         """End what has taken a job's place, but let a task that has begun finish."""

@@ -99,7 +99,7 @@ async def test_a_backup_that_is_overdue_or_fails_is_told_and_not_tried_again_at_
 
 
 @pytest.mark.parametrize(("verb", "body"), [("stop", None), ("scale", {"replicas": 0})])
-async def test_a_backup_waits_for_the_service_of_its_command_and_names_a_stopped_one(
+async def test_a_backup_waits_for_the_service_of_its_command_and_names_one_without_replicas(
     tmp_path, monkeypatch, verb, body
 ):
     async with api(tmp_path) as client:
@@ -125,10 +125,8 @@ async def test_a_backup_waits_for_the_service_of_its_command_and_names_a_stopped
         await client.ask("POST", f"/v1/workloads/db/{verb}", body)
         transfers.look()
         assert len(transfers.jobs.views()) == 1
-        assert (
-            transfers.notes()[-1].summary
-            == "the scheduled backups of shop do not include db, which is stopped"
-        )
+        lacking = ["the scheduled backups of shop do not include db, which is stopped"] * (verb == "scale")
+        assert [note.summary for note in transfers.notes()] == lacking
         transfers.jobs.stop()
 
 
