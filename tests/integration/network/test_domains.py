@@ -236,10 +236,15 @@ def test_streams_outlive_the_deployment_of_another_application_whose_faults_are_
 
 
 def test_the_visitors_of_a_stopped_app_are_told_that_it_does_not_run(cluster: Home) -> None:
+    def answers(status: int) -> bool:
+        with contextlib.suppress(ConnectionError):  # a new configuration closes connections
+            return cluster.visitor.ask(SHOP).status == status
+        return False
+
     cluster.stratoswarm_ok("stop", "--app", "shop")
-    eventually(lambda: cluster.visitor.ask(SHOP).status == 503, "the closed domain")
+    eventually(lambda: answers(503), "the closed domain")
     cluster.stratoswarm_ok("start", "shop")
-    until_served(cluster, SHOP)
+    eventually(lambda: answers(200), "the app again")
 
 
 def test_a_certificate_comes_from_a_secret_and_a_bad_one_harms_no_other_domain(cluster: Home) -> None:
