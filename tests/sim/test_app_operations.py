@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import itertools
+from types import SimpleNamespace
 
 import pytest
 
 from swarmlet.cli.admin import node_recover
 from swarmlet.coordinator.apps.runner import Job
+from swarmlet.coordinator.control import operations
 from swarmlet.coordinator.control.context import LockCheckingWriter
+from swarmlet.coordinator.control.restores import from_backups
 from swarmlet.coordinator.store.commands import MarkRestored
 from swarmlet.coordinator.store.work_commands import ChangeObjects, StopWorkload
 from swarmlet.errors import Exit, SwarmletError
@@ -92,6 +96,48 @@ def test_a_restore_does_not_replace_what_was_written_during_a_long_outage(monkey
         life.world.sleep(1000)
         life.check()
         assert list_results(life) == ["SWL-582"]
+
+
+@contextlib.contextmanager
+def slow_restore(monkeypatch):
+    """Yield a life with a restore whose copy takes for ever under this leader, and the id of that restore."""
+    send = from_backups._Target.send
+
+    async def hang(*_arguments) -> None:
+        monkeypatch.setattr(from_backups._Target, "send", send)
+        await asyncio.Event().wait()
+
+    with begin_life() as life:
+        deploy_twice(life)
+        monkeypatch.setattr(from_backups._Target, "send", hang)
+        command = life.world.begin(*RESTORE)
+        assert life.world.finish(command, 10) is None
+        command.is_killed = True
+        life.world.finish(command)
+        yield life, life.world.read_store().operations[-1].read_view().id
+
+
+def test_a_restore_that_has_copied_for_long_outlasts_its_leader_with_the_same_backup(monkeypatch) -> None:
+    with slow_restore(monkeypatch) as (life, _):
+        life.world.sleep(1000)
+        (good,) = life.world.folder.glob("**/shop-*.tar")
+        good.with_name("shop-21000101T000000Z.tar").write_text("a later backup")
+        life.world.kill_leader()
+        life.states = [app.restore(life.in_folder.states[0]) for app in life.states]
+        life.check()
+        assert list_results(life) == [""]
+
+
+def test_a_new_leader_does_not_go_on_with_a_restore_that_was_cancelled(monkeypatch) -> None:
+    async def hang(_target) -> None:
+        await asyncio.Event().wait()
+
+    with slow_restore(monkeypatch) as (life, job_id):
+        monkeypatch.setattr(from_backups._Target, "discard", hang)
+        life.world.wait_for(operations.cancel(SimpleNamespace(services=life.world._wiring), job_id))
+        life.world.kill_leader()
+        life.check()
+        assert list_results(life) == ["SWL-585"]
 
 
 def test_a_deployment_that_backs_up_first_outlasts_its_leader(monkeypatch) -> None:

@@ -113,6 +113,13 @@ async def _run(context: Context, kind: OperationKind, task: msgspec.Struct, job:
         renewing.cancel()
 
 
+async def narrow(context: Context, job: Job, task: msgspec.Struct) -> None:
+    """Store a task that names what an operation has chosen, so that a new leader chooses the same."""
+    steps = context.services.transfers.steps
+    job.plan = job.plan and replace(job.plan, task=msgspec.msgpack.encode(task))
+    await steps.put(steps.seal_plan(job))
+
+
 async def cancel(context: Context, job_id: str) -> Job:
     """Ask an operation to end, and keep the next leader from beginning it again.
 

@@ -274,7 +274,8 @@ def _describe_partial(cluster: ClusterState, application: Application) -> Iterat
     """Yield a note for each kind of data that the scheduled backups of an app lack."""
     name = application.title
     lacks = f"the scheduled backups of {name} do not include"
-    if stopped := stopped_with_data(cluster, for_backup(cluster, application)):
+    stopped = stopped_with_data(cluster, application)
+    if stopped := stopped and stopped_with_data(cluster, for_backup(cluster, application)):
         step = "start or scale up that workload, or remove it from the file and deploy with --prune"
         yield Note(f"backup-partial:{name}", f"{lacks} {few(stopped, 3)}, which is stopped", step=step)
     if foreign := list_foreign_data([row.spec for row in application.workloads]):

@@ -138,6 +138,8 @@ async def run(context: Context, task: Task, job: Job) -> None:
         async with opened(context, lender, wanted, job, early=not options.dry_run) as source:
             if options.replace and not (options.name or options.dry_run):
                 _refuse_other_app(context, name, source.summary.manifest)
+            if name != source.summary.file:  # an app's latest backup may soon be another one
+                await operations.narrow(context, job, Task(source.summary.file, options, place))
             await restore_source(context, source, options, job)
     elif upload := context.services.transfers.upload:
         with upload.opened(name, whole=True) as file:
