@@ -360,6 +360,21 @@ def restart_during_a_bad_update_that_prunes(life: Life) -> None:
     life.restart()
 
 
+@story
+def fail_to_deploy_after_a_name_has_gone_to_another_workload(life: Life) -> None:
+    life.stop()
+    life.run_stranger("web")
+    life.deploy_bad("db")
+
+
+@story
+def roll_back_to_a_service_whose_name_has_gone_to_another_workload(life: Life) -> None:
+    del life.file["web"]
+    life.deploy(prune=True)
+    life.run_stranger("web")
+    life.roll_back()
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:

@@ -188,7 +188,12 @@ class Life:
                 self.states = [app._replace(data={**app.data, name: ()}) for app in self.states]
 
     def roll_back(self) -> None:
-        succeeds = None if self.strangers else True  # one may have the name of a service that was pruned
+        # One may have the name under which a pruned service had its volume.
+        succeeds = (
+            None
+            if self.strangers and any(app.volumes != app.roll_back().volumes for app in self.states)
+            else True
+        )
         overlaps, words = not self.is_calm, ("rollback", "shop")
         self._perform(Operation("rollback", words, lambda app: [app.roll_back()], succeeds=succeeds))
         if overlaps:  # a second rollback may return to a bad deployment that this one has ended

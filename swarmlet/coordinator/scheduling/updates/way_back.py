@@ -18,7 +18,7 @@ from swarmlet.coordinator.scheduling.updates.update_window import give_up
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import has_run
 from swarmlet.coordinator.state.instances import find_latest, list_history, list_unstopped
-from swarmlet.coordinator.state.names import is_over, make_workload_id, may_hold_name
+from swarmlet.coordinator.state.names import is_over, make_workload_id, may_hold_name, with_free_name
 from swarmlet.coordinator.state.rendering import find_definition
 from swarmlet.coordinator.state.stored_specs import Sealer
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Steer
@@ -48,7 +48,8 @@ class WayBack:
 
     def bring(self, specs: Mapping[str, WorkloadSpec], steers: Mapping[str, Steer]) -> None:
         """Give some services these specifications; those in ``steers`` first take that step."""
-        for service, spec in specs.items():
+        for service, stored in specs.items():
+            spec = with_free_name(self._cluster.whole, stored)
             row = find_latest(self._cluster, self._instance.instance_id, service)
             member = None if row is None or row.rollout.dropped else row
             definition = find_definition(
