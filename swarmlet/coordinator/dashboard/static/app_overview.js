@@ -7,6 +7,7 @@ import { volumesOf } from "./app_actions.js";
 import { liveReplicas, nodesOf, ownName, pageOf } from "./apps.js";
 import { Graph, SpanChoice, SPANS } from "./graph.js";
 import { Icon } from "./icon.js";
+import { useTransfers } from "./transfers.js";
 import { useUsage } from "./usage.js";
 import { replicasOf, shownReplica, WorkState } from "./work.js";
 
@@ -19,11 +20,18 @@ const REFRESH_MS = 10000;
 export function Overview({ app }) {
   const may = useMay();
   const graphed = app.workloads.filter((one) => one.state !== "succeeded").slice(0, MOST_GRAPHED);
-  return html`<h2>Services</h2>
+  return html`<div>${may("viewer", true) && html`<${Operations} app=${app} />`}</div><h2>Services</h2>
     <${Table} name="Services" columns=${["Service", "Status", "Replicas", "Node", "Image", "Restarts", "CPU", "Memory", "Action"]}>
       ${app.workloads.map((one) => html`<${Service} key=${one.workload_id} app=${app} of=${one} hasShell=${may("operator")} />`)}<//>
     <div><${Usage} of=${graphed} /></div>
     <div>${may("viewer", true) && html`<${Volumes} app=${app} />`}</div>`;
+}
+
+/** The backup, restore or move of an app that is in progress. @param {{ app: App }} props */
+function Operations({ app }) {
+  /** @param {{ ended: boolean, workloads: string[] }} one */
+  const isShown = ({ ended, workloads }) => !ended && app.workloads.some((one) => workloads.includes(one.spec.name));
+  return useTransfers(() => {}, (all) => all.filter(isShown))[0];
 }
 
 /** @param {{ app: App, of: Workload, hasShell: boolean }} props */

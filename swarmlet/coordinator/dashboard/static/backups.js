@@ -131,8 +131,8 @@ export function Restore({ backup, present, begun, close }) {
     <label>Restore as a copy named <input value=${copy} placeholder="no copy" onInput=${(event) => setCopy(event.target.value)} /></label>
     <label>Only these volumes <input value=${volumes} placeholder="all" onInput=${(event) => setVolumes(event.target.value)} /></label>
     <details><summary>More choices</summary>
-      <label><input type="checkbox" checked=${privileged} onChange=${(event) => setPrivileged(event.target.checked)} /> Allow privileged access to the node, if the backup asks for it</label>
-      <label><input type="checkbox" checked=${partial} onChange=${(event) => setPartial(event.target.checked)} /> Accept a partial restore</label></details>
+      <p><label><input type="checkbox" checked=${privileged} onChange=${(event) => setPrivileged(event.target.checked)} /> Allow privileged access to the node, if the backup asks for it</label></p>
+      <p><label><input type="checkbox" checked=${partial} onChange=${(event) => setPartial(event.target.checked)} /> Accept a partial restore</label></p></details>
     <p aria-live="polite">${away.length > 0 && `Its data is on ${few(away, 3)}, which is offline. `}
       ${replaced.length > 0 && html`<strong>Its current data ${only.length > 0 && `in ${few(only, 3)} `}on ${few(replaced, 3)} will be deleted permanently.</strong>${" "}`}
       ${staying.length > 0 && `Its data on ${few(staying, 3)} is kept but not used. You can remove it under Storage.`}</p>
