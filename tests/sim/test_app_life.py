@@ -375,6 +375,17 @@ def roll_back_to_a_service_whose_name_has_gone_to_another_workload(life: Life) -
     life.roll_back()
 
 
+@story
+def add_a_volume_again_after_its_unused_name_has_gone_to_another_workload(life: Life) -> None:
+    life.change_image("migrate")
+    life.add_service("cache", "files")
+    life.deploy_bad("migrate")
+    life.move()
+    life.run_stranger("cache")
+    life.deploy()
+    life.remove_stranger()
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:

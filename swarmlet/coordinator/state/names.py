@@ -187,18 +187,21 @@ def may_hold_name(cluster: ClusterState, spec: WorkloadSpec, ending: Collection[
     return not has_data and all(is_over(cluster, row) for row in others)
 
 
+def is_taken(cluster: ClusterState, name: str, app: str) -> bool:
+    """Return whether a workload outside an app runs under a name on nodes, or has data under it."""
+    rows = map(cluster.workloads.__getitem__, cluster.names.named(name))
+    holder = cluster.apps.find_holder(name)
+    has_foreign_data = cluster.homes.has_any(name) and not (holder and holder.app == app)
+    return any(has_foreign_data or not is_over(cluster, row) for row in rows if row.spec.app != app)
+
+
 def with_free_name(cluster: ClusterState, spec: WorkloadSpec) -> WorkloadSpec:
     """Return a stored service with another name on nodes, if one outside its app has taken its own.
 
     That name had none of the app's data, or it would have been refused. Volumes that would lie under it stay
     there, since other services may mount them by that name.
     """
-    rows = map(cluster.workloads.__getitem__, cluster.names.named(spec.name))
-    others = [row for row in rows if row.spec.app != spec.app]
-    holder = cluster.apps.find_holder(spec.name)
-    has_foreign_data = cluster.homes.has_any(spec.name) and not (holder and holder.app == spec.app)
-    is_taken = any(has_foreign_data or not is_over(cluster, row) for row in others)
-    if not is_taken or any(not volume.of for volume in spec.volumes):
+    if not is_taken(cluster, spec.name, spec.app) or any(not volume.of for volume in spec.volumes):
         return spec
     name = unique_name(cluster, spec.app, spec.own_name)
     return replace(spec, name=name, service=UNSET if name == spec.own_name else spec.own_name)

@@ -94,7 +94,8 @@ def test_changes_arrive_and_what_the_service_did_stays_also_after_a_restore(
     project.home.stratoswarm_ok("volume", "restore", backup)
     (project.folder / "conf/c").unlink()
     project.write("inbox/second", "parcel")
-    assert "warning" not in project.deploy("--overwrite", "conf")
+    told = project.deploy("--overwrite", "conf")
+    assert (told.count("warning"), "this deletes c from the volume conf" in told) == (1, True), told
     assert project.said() == "a2 b2 parcel a b 1000:640"
     shutil.rmtree(project.folder / "inbox")
     assert "unchanged" in project.deploy()
@@ -134,10 +135,8 @@ def test_folders_in_place_are_the_projects_own_and_no_others(project: Project, t
     assert "are not backed up" in project.deploy("--in-place")
     assert (project.said(), (project.folder / "data/copy").read_text()) == ("closed", "secret\n")
     assert "add --in-place" in project.deploy(works=False)
-    assert (
-        "are not backed up"
-        in project.home.stratoswarm("volume", "backup", project.folder.name, str(tmp_path)).stderr
-    )
+    backup = ("volume", "backup", project.folder.name, str(tmp_path / "backup.tar"))
+    assert "SWL-567" in project.home.stratoswarm(*backup).stderr
 
     (project.folder / "data").rename(tmp_path / "outside")
     (project.folder / "data").symlink_to(tmp_path / "outside")
