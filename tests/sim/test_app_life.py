@@ -5,6 +5,7 @@ For more lives: ``make explore TIMES=100 TESTS=FILE``.
 
 from __future__ import annotations
 
+import json
 import random
 
 import pytest
@@ -391,6 +392,22 @@ def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:
         life.deploy()
         tell(life)
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_an_app_leaves_alone_the_data_that_another_workload_has_under_its_old_name(is_stopped) -> None:
+    with begin_life() as life:
+        life.deploy()
+        life.stop()
+        life.run_stranger("web")
+        if is_stopped:
+            life.world.run_well("stop", "web")
+        life.start()
+        assert "scratch" not in life.world.run_well("backup", "shop", "shop.tar")
+        life.move()
+        volumes = json.loads(life.world.run_well("volume", "ls", "-q", "-o", "json"))["items"]
+        found = {one["name"]: (one["node"], bool(one["backed_up_ms"])) for one in volumes}
+        assert found == {"data": ("b", True), "scratch": ("a", False)}
 
 
 def test_a_removed_app_is_not_split_between_the_nodes_of_its_old_volumes() -> None:

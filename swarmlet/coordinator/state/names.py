@@ -166,12 +166,36 @@ def meant(cluster: ClusterState, reference: str) -> list[WorkloadRecord]:
     return list(running.values()) or rows[-1:]
 
 
+def list_newest_first(cluster: ClusterState, name: str) -> list[WorkloadRecord]:
+    """Return the workloads that have had a name on nodes, also those that a restricted user may not see."""
+    rows = map(cluster.whole.workloads.__getitem__, cluster.whole.names.named(name))
+    return sorted(rows, key=lambda row: row.created_ms, reverse=True)
+
+
+def find_owner(cluster: ClusterState, name: str, volume: str) -> WorkloadSpec | None:
+    """Return the last workload with a name that mounted a volume; else the last that may have declared it."""
+    specs = [row.spec for row in list_newest_first(cluster, name) if row.spec.keeps_volumes]
+    mounting = (spec for spec in specs if any(one.name == volume for one in spec.volumes))
+    declaring = (spec for spec in specs if spec.may_have_unlisted_volumes)
+    return next(mounting, None) or next(declaring, None) or next(iter(specs), None)
+
+
+def has_foreign_data(cluster: ClusterState, name: str, app: str) -> bool:
+    """Return whether the volumes under a name on nodes are all of workloads outside an app.
+
+    The record of an app keeps the name of a stopped service, but does not reserve it while it has no data.
+    """
+    owners = [find_owner(cluster, name, key[2]) for key in cluster.whole.homes.list_keys(name)]
+    return bool(owners) and all(owner and owner.app != app for owner in owners)
+
+
 def unique_name(cluster: ClusterState, app: str, own_name: str) -> str:
     """Return the name on nodes for a service: the one that it holds, or else one that is free."""
     record, latest = cluster.apps.find(app), find_latest(cluster, cluster.apps.find_instance(app), own_name)
     if latest is not None and not is_over(cluster, latest):
         return latest.spec.name
-    if record and (held := record.names.get(own_name)) and not _is_in_use(cluster, held):
+    held = record.names.get(own_name) if record else None
+    if held and not (_is_in_use(cluster, held) or has_foreign_data(cluster, held, app)):
         return held
     longer = to_node_name(f"{app}-{own_name}") or own_name
     choices = chain((own_name, longer), (with_number(longer, number) for number in count(2)))
@@ -184,15 +208,14 @@ def may_hold_name(cluster: ClusterState, spec: WorkloadSpec, ending: Collection[
     others = [row for row in rows if row.spec.app != spec.app or not is_over(cluster, row)]
     holder = cluster.apps.find_holder(spec.name)
     has_data = cluster.homes.has_any(spec.name) and (holder.app != spec.app if holder else bool(others))
+    has_data = has_data or has_foreign_data(cluster, spec.name, spec.app)
     return not has_data and all(is_over(cluster, row) for row in others)
 
 
 def is_taken(cluster: ClusterState, name: str, app: str) -> bool:
     """Return whether a workload outside an app runs under a name on nodes, or has data under it."""
-    rows = map(cluster.workloads.__getitem__, cluster.names.named(name))
-    holder = cluster.apps.find_holder(name)
-    has_foreign_data = cluster.homes.has_any(name) and not (holder and holder.app == app)
-    return any(has_foreign_data or not is_over(cluster, row) for row in rows if row.spec.app != app)
+    others = (row for row in list_newest_first(cluster, name) if row.spec.app != app)
+    return has_foreign_data(cluster, name, app) or not all(is_over(cluster, row) for row in others)
 
 
 def with_free_name(cluster: ClusterState, spec: WorkloadSpec) -> WorkloadSpec:

@@ -7,20 +7,11 @@ from __future__ import annotations
 
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_users
-from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.state.names import find_owner, is_over, list_newest_first, shown_name
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.errors import Code, error
-from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.volumes import Key
 from swarmlet.model.workload import WorkloadSpec
-
-
-def find_owner(cluster: ClusterState, name: str, volume: str) -> WorkloadSpec | None:
-    """Return the last workload with a name that mounted a volume; else the last that may have declared it."""
-    specs = [row.spec for row in _list_newest_first(cluster, name) if row.spec.keeps_volumes]
-    mounting = (spec for spec in specs if any(one.name == volume for one in spec.volumes))
-    declaring = (spec for spec in specs if spec.may_have_unlisted_volumes)
-    return next(mounting, None) or next(declaring, None) or next(iter(specs), None)
 
 
 def find_user(cluster: ClusterState, key: Key) -> WorkloadSpec | None:
@@ -76,20 +67,15 @@ def refuse_lost_name(cluster: ClusterState, app: str, own_name: str) -> None:
         raise error(Code.NAME_TAKEN, name=name, instead=way)
 
 
-def _list_newest_first(cluster: ClusterState, name: str) -> list[WorkloadRecord]:
-    rows = map(cluster.whole.workloads.__getitem__, cluster.whole.names.named(name))
-    return sorted(rows, key=lambda row: row.created_ms, reverse=True)
-
-
 def _find_running(cluster: ClusterState, name: str) -> WorkloadSpec | None:
     return next(
-        (row.spec for row in _list_newest_first(cluster, name) if not is_over(cluster.whole, row)), None
+        (row.spec for row in list_newest_first(cluster, name) if not is_over(cluster.whole, row)), None
     )
 
 
 def _find_app_with_data(cluster: ClusterState, name: str) -> WorkloadSpec | None:
     """Return the service of an app that owns a volume under a name, if a node has one."""
-    if not any(row.spec.app and row.spec.keeps_volumes for row in _list_newest_first(cluster, name)):
+    if not any(row.spec.app and row.spec.keeps_volumes for row in list_newest_first(cluster, name)):
         return None
     stored = (
         one for node in cluster.whole.nodes.values() for one in volumes_of(node) if one.workload == name

@@ -14,6 +14,7 @@ from swarmlet.coordinator.apps.runner import Job
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.lost_volumes import loss_of
+from swarmlet.coordinator.state.names import has_foreign_data
 from swarmlet.coordinator.state.offsite_copier import misses_folder
 from swarmlet.coordinator.state.targets import serves
 from swarmlet.coordinator.state.volume_locations import volumes_of
@@ -98,7 +99,8 @@ def backup_warnings(cluster: ClusterState, application: Application) -> tuple[Wa
     copied = {volume.key for node in cluster.nodes.values() for volume in volumes_on(node, every)}
     first = application.workloads[0]
     ids = cluster.names.of_instance(first.instance) or {first.workload_id}
-    own_names = {row.spec.name: row.spec.own_name for row in map(cluster.workloads.__getitem__, ids)}
+    specs = (cluster.workloads[key].spec for key in ids)
+    own_names = {one.name: one.own_name for one in specs if not has_foreign_data(cluster, one.name, one.app)}
     stopped = stopped_with_data(cluster, application)
     left_out = {
         f"{own_names[volume.workload]}/{volume.name}{f' of replica {volume.replica}' * bool(volume.replica)}"

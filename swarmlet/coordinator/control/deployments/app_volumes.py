@@ -17,9 +17,8 @@ from swarmlet.coordinator.apps.records import DefinitionKey, Instance
 from swarmlet.coordinator.apps.targets import list_needed
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_history
-from swarmlet.coordinator.state.names import is_taken
+from swarmlet.coordinator.state.names import has_foreign_data, is_taken
 from swarmlet.coordinator.state.replicas import is_live
-from swarmlet.coordinator.state.volume_owners import find_owner
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Volume
 from swarmlet.model.volumes import Key, key_of
@@ -67,19 +66,14 @@ def _find_stored(cluster: ClusterState, instance: Instance, volume: str, others:
     if holder and holder.app != app:
         return ""
     # A name is kept for an app only once it has data; until then another workload may take it.
-    if is_taken(cluster, name, app) and not _has_own_copy(cluster, key, app):
+    if has_foreign_data(cluster, name, app) or (
+        is_taken(cluster, name, app) and not cluster.homes.copies(key)
+    ):
         return ""
     is_needed = cluster.homes.copies(key) or any(
         key in _list_keys(one) for one in _list_users(cluster, instance)
     )
     return name if is_needed else ""
-
-
-def _has_own_copy(cluster: ClusterState, key: Key, app: str) -> bool:
-    """Return whether a node has a volume that no workload outside an app has made."""
-    owner = find_owner(cluster, key[0], key[2])
-    is_foreign = owner and owner.app != app and any(one.name == key[2] for one in owner.volumes)
-    return bool(cluster.homes.copies(key)) and not is_foreign
 
 
 def _list_users(cluster: ClusterState, instance: Instance) -> Iterator[WorkloadSpec]:

@@ -16,7 +16,7 @@ from swarmlet.coordinator.apps.records import Instance
 from swarmlet.coordinator.control.deployments.app_volumes import AppVolume
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_latest, list_members
-from swarmlet.coordinator.state.names import is_over, may_hold_name
+from swarmlet.coordinator.state.names import has_foreign_data, is_over, may_hold_name
 from swarmlet.errors import invalid_request
 from swarmlet.model.oci import untagged
 from swarmlet.model.records import WorkloadRecord
@@ -125,7 +125,8 @@ class _Finder(NamedTuple):
         """Return whether a service has a volume that is not one of the whole app."""
         spec = row.spec
         names = {one.name for one in spec.volumes if not one.of}
-        names.update(key[2] for key in self.cluster.whole.homes.list_keys(spec.name))
+        if not has_foreign_data(self.cluster, spec.name, spec.app):
+            names.update(key[2] for key in self.cluster.whole.homes.list_keys(spec.name))
         of_app = self.instance.volumes | {name: one.stored_under for name, one in self.volumes.items()}
         return any(of_app.get(name) != spec.name for name in names)
 
