@@ -53,6 +53,8 @@ class ProxySockets:
         self._folders: dict[str, Path] = {}
         self._ports: dict[str, ServicePort] = {}
         self._listeners: dict[tuple[Path, str], ServiceListener] = {}
+        #: The listeners that have a file.
+        self._offered: set[tuple[Path, str]] = set()
         self._network = forwarder.splices.new_key()
 
     async def grant(self, job: Job) -> Grant:
@@ -75,29 +77,36 @@ class ProxySockets:
     def follow(self, assignment_ids: Collection[str]) -> None:
         """Listen for these proxies, at a socket for each route with a ready replica.
 
-        Caddy tries again while it finds no socket, also for requests that it must not send twice.
+        Caddy tries again while it finds no socket, also for requests that it must not send twice. So a route
+        that loses its last ready replica loses only its file: the requests that have arrived wait here.
         """
-        self._ports, shortcuts = {}, dict[str, Shortcut | None]()
-        for route in self._table.routes.get(PROXY_APP, {}).values():
+        routes, shortcuts = self._table.routes.get(PROXY_APP, {}).values(), dict[str, Shortcut | None]()
+        self._ports = {one.service: self._ports[one.service] for one in routes if one.service in self._ports}
+        for route in routes:
             served = [port for port in self._forwarder.served(route) if route.port in {0, port}]
             if served and is_safe_name(route.service):
                 self._ports[route.service] = ServicePort(PROXY_APP, route.service, min(served))
                 shortcuts[route.service] = self._shortcut(route, min(served))
-        folders = filter(None, map(self._folder_of, assignment_ids))
-        wanted = {(folder, service) for folder in folders for service in self._ports}
-        for key in self._listeners.keys() - wanted:
+        folders = [*filter(None, map(self._folder_of, assignment_ids))]
+        wanted = {(folder, service) for folder in folders for service in shortcuts}
+        for folder, service in self._offered - wanted:
+            (folder / f"services/{service}.sock").unlink(missing_ok=True)
+        self._offered &= wanted
+        kept = {(folder, service) for folder in folders for service in self._ports} - (wanted - self._offered)
+        for key in self._listeners.keys() - kept:
             self._listeners.pop(key).close()
-            (key[0] / f"services/{key[1]}.sock").unlink(missing_ok=True)
-        for folder, service in wanted - self._listeners.keys():
+        for folder, service in wanted - self._offered:
             server = _listen(folder / "services", f"{service}.sock")
             self._listeners[folder, service] = ServiceListener(
                 server, service, partial(self._serve, service), None, self._forwarder, self._spawn
             )
+            self._offered.add((folder, service))
         for (_, service), listener in self._listeners.items():
-            listener.follow(shortcuts[service])
+            listener.follow(shortcuts.get(service))
 
     def close(self) -> None:
         """Stop listening; the proxy runs on."""
+        self._offered.clear()
         while self._listeners:
             self._listeners.popitem()[1].close()
 

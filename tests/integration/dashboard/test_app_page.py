@@ -248,7 +248,7 @@ def test_a_viewer_is_offered_no_change(world: World, browser: Browser) -> None:
         )
 
 
-def test_a_restore_that_a_restart_interrupts_does_not_vanish(world: World, tab: Tab) -> None:
+def test_a_restore_goes_on_after_a_restart_of_the_coordinator(world: World, tab: Tab) -> None:
     page = tab.open("apps/diary/backups")
     page.get_by_role("button", name="Restore the backup").click()
     world.nas.process.send_signal(signal.SIGSTOP)  # it has the backup
@@ -259,7 +259,7 @@ def test_a_restore_that_a_restart_interrupts_does_not_vanish(world: World, tab: 
     finally:
         world.nas.process.send_signal(signal.SIGCONT)
     world.start_coordinator()
-    expect(page.get_by_text("The restore of diary was interrupted")).to_be_visible()
+    expect(page.get_by_text(re.compile(r"restored diary-\S+ on pi"))).to_be_visible()
     for name in ("pi", "nas"):
         world.wait_state(name, "ready")
     tab.errors.clear()  # of the time without a coordinator
