@@ -123,7 +123,7 @@ def test_a_backup_during_a_bad_update_restores_the_version_that_worked(
     bad = file.read_text().replace("n=0;", "exit 3;").replace("sesame", "broken")
     file.write_text(bad.replace("healthy_for: 0s", "on_failure: pause"))
     assert world.stratoswarm("deploy", str(file)).returncode == 1
-    made = world.stratoswarm("backup", "shop", "--folder", "backups")
+    made = world.stratoswarm("backup", "shop", "--folder", "backups", "--partial")  # db runs no command
     assert (made.returncode, "the backup contains version 1 of db" in made.stderr) == (0, True), made.stderr
     world.stratoswarm_ok("restore", "shop", "--folder", "backups", "--as", "copy")
     says(world, "copy/db", "found a sesame hello")

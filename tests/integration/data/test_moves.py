@@ -69,9 +69,7 @@ def test_a_replica_moves_with_its_data_and_comes_back_where_it_fails(world: Worl
     assert places(world) == [("data", "b")]
 
 
-def test_a_coordinator_that_dies_during_a_move_leaves_the_replica_with_its_data(
-    world: World, tmp_path: Path
-) -> None:
+def test_a_move_goes_on_after_its_coordinator_has_died(world: World, tmp_path: Path) -> None:
     world.start_coordinator()
     nodes(world, "a")
     (tmp_path / "db.yaml").write_text(DIARY.replace("trap 'echo bye", "trap 'sleep 3; echo bye"))
@@ -82,11 +80,9 @@ def test_a_coordinator_that_dies_during_a_move_leaves_the_replica_with_its_data(
     eventually(lambda: world.workload("db")["assignments"][0]["stop"], "db being stopped")
     world.coordinator.kill()
     world.start_coordinator()
-    eventually(lambda: "has restarted during the move of db" in watching.output, "the command's end")
-    says(world, "db", "a bye a")
-    world.wait_state("b", "ready")
-    world.stratoswarm_ok("migrate", "db", "--to", "b")
-    says(world, "db", "a bye a bye b")
+    eventually(lambda: "db runs on b, with its data" in watching.output, "the command's end")
+    assert places(world) == [("data", "b")]
+    says(world, "db", "a bye b")
 
 
 def test_the_earlier_data_stays_when_the_new_node_dies_before_the_replica_has_proved_itself(

@@ -166,7 +166,9 @@ class Life:
             # An earlier deployment whose added service has not failed yet stays, with its ports.
             added = {one: file[one] for one in others if overlaps and one not in JOBS and file[one].volume}
             kept = (one._replace(current=_open_ports(added | one.current), previous={}) for one in ends)
-            return [*ends, *kept] if overlaps else ends
+            settings = {one.pulls for one in self.states}  # no rollback takes them back
+            every = [one._replace(pulls=pulls) for one in (*ends, *kept) for pulls in sorted(settings)]
+            return every if overlaps else ends
 
         self._deploy("bad deploy", file, ("--prune",) * prune, whole)
 
@@ -200,6 +202,8 @@ class Life:
             self.states = _drop_repeats([app._replace(previous={}) for app in self.states])
 
     def restart(self) -> None:
+        if not self.is_calm:  # as in Compose, a job that nothing waits for is a service while it runs
+            self._left_jobs.add("seed-job")
         self._perform(Operation("restart", ("restart", "--app", "shop")))
 
     def stop(self) -> None:

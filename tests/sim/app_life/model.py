@@ -63,7 +63,9 @@ class App(NamedTuple):
         left = {name: part for name, part in self.current.items() if name not in file and not prune}
         kept = {name: part for name, part in left.items() if name in JOBS or part.volume not in taken}
         current = {**kept, **file}
-        previous = self.previous if current == self.current else self.current
+        # Services no longer wait for a job that has left the file, which may be the only change.
+        unchanged = {} if JOBS[0] in kept else self.previous
+        previous = unchanged if current == self.current else self.current
         return self._replace(current=current, previous=previous, stopped=self.stopped.intersection(kept))
 
     def fail_to_deploy(self, file: File, opened: Collection[str]) -> App:
