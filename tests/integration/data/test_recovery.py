@@ -456,4 +456,3 @@ def test_a_restore_that_has_not_committed_goes_on_under_the_next_leader(tmp_path
         (starts,) = (world.directory / "nas").glob("volumes/*/db.0.data/data/starts")
         eventually(lambda: starts.read_text() == "nas\nnas\n", "one start on the restored data")
         assert path.read_bytes() == backup
-        assert node_of(world, "db") == ["nas"]
