@@ -44,6 +44,14 @@ def describe_foreign_data(names: Sequence[str]) -> str:
     """Return that a backup lacks some of :func:`list_foreign_data`, and how to accept that for good."""
     return (
         f"it lacks what the app writes to {few(names, 5)}: external volumes, network shares and folders that"
-        f" are mounted in place need another backup tool. To accept that, add  exclude: [{', '.join(names)}] "
-        " to  x-backup"
+        f" are mounted in place need another backup tool. To accept that, {_advise_exclusion(names)}"
     )
+
+
+def advise_other_tool(names: Sequence[str]) -> str:
+    """Return the next step for some of :func:`list_foreign_data` in an app with regular backups."""
+    return f"back that up with another tool, and {_advise_exclusion(names)}"
+
+
+def _advise_exclusion(names: Sequence[str]) -> str:
+    return f"add  exclude: [{', '.join(names)}]  to  x-backup"

@@ -16,7 +16,7 @@ from swarmlet.model.causes import Cause
 from swarmlet.model.exits import Exits
 from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.profile import Profile
-from swarmlet.model.rollout import Rollout, numbers_of
+from swarmlet.model.rollout import Phase, Rollout, numbers_of
 from swarmlet.model.runs import Ran
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
@@ -145,6 +145,12 @@ class WorkloadRecord(msgspec.Struct, frozen=True, gc=False):
     def changing(self) -> bool:
         """Whether replicas are being replaced or moved."""
         return self.rollout.active or len(self.numbers) > self.wanted
+
+    @property
+    def is_unproven(self) -> bool:
+        """Whether it has a version of a deployment whose update is not through yet."""
+        is_deployed = bool(self.rollout.deployed_ms) and self.version == self.rollout.newest
+        return is_deployed and self.rollout.phase is not Phase.SETTLED
 
     @property
     def may_be_rolled_back(self) -> bool:

@@ -321,7 +321,8 @@ def keep_histories(rollout: Rollout, numbers: Collection[int]) -> Rollout:
 
 def begun(rollout: Rollout, before: int, now_ms: int, *, canary: bool) -> Rollout:
     """Return the rollout of a new version, which replaces version ``before``."""
-    is_good = rollout.through and rollout.failed != before
+    # After a restore or a rollback there is no earlier version, so this one is the one to return to.
+    is_good = (rollout.through or rollout.good is None) and rollout.failed != before
     settled = is_good or rollout.phase in {Phase.SETTLED, Phase.REVERTING}
     return msgspec.structs.replace(
         untried(keep_histories(rollout, ()) if settled else rollout),

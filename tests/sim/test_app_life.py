@@ -387,6 +387,29 @@ def add_a_volume_again_after_its_unused_name_has_gone_to_another_workload(life: 
     life.remove_stranger()
 
 
+@story
+def fail_to_deploy_before_a_restore_is_through(life: Life) -> None:
+    life.back_up()
+    life.mishap = Mishap("overlap", 2)
+    life.restore(life.backups[0])
+    life.deploy_bad("web")
+
+
+@story
+def fail_to_migrate_before_a_bad_new_service_has_failed(life: Life) -> None:
+    add_migration(life)
+    life.add_service("cache", "")
+    life.mishap = Mishap("overlap", 1)
+    life.deploy_bad("cache")
+    life.deploy_bad("migrate")
+
+
+@story
+def fail_to_deploy_a_stopped_app_while_turning_on_pulls(life: Life) -> None:
+    life.stop()
+    life.deploy_bad("web", pulls=True)
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:
@@ -410,6 +433,16 @@ def test_an_app_leaves_alone_the_data_that_another_workload_has_under_its_old_na
         assert found == {"data": ("b", True), "scratch": ("a", False)}
 
 
+def test_a_new_backup_schedule_stays_if_the_deployment_of_a_stopped_app_fails() -> None:
+    with begin_life() as life:
+        life.deploy()
+        life.stop()
+        life.backup_folder = "backups"
+        life.deploy_bad("db")
+        spec = json.loads(life.world.run_well("inspect", "shop/db", "-q", "-o", "json"))["spec"]
+        assert (spec["image"], spec["backup"]["schedule"]) == ("db:0", "0 4 1 7 *")
+
+
 def test_a_removed_app_is_not_split_between_the_nodes_of_its_old_volumes() -> None:
     with begin_life() as life:
         life.deploy()
@@ -418,6 +451,5 @@ def test_a_removed_app_is_not_split_between_the_nodes_of_its_old_volumes() -> No
         life.deploy()
         life.restore(life.backups[0], elsewhere=True)
         life.remove(with_volumes=False)
-        with pytest.raises(BrokenPromiseError, match="cache would not run with the rest of shop on b"):
-            life.deploy()
+        assert "cache would not run with the rest of shop on b" in life.world.run("deploy").output
         assert life.world.list_running() == []

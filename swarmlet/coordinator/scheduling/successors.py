@@ -7,7 +7,7 @@ enough for the last good version too: so there is always a way back.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterator
 from functools import cache, cached_property, partial
 from typing import Any
 
@@ -33,7 +33,7 @@ from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.lost_volumes import loss_of, loss_on, why_lost
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF, Replicas, is_live, is_well
-from swarmlet.model.records import AssignmentRecord, InstanceId, NodeRecord, WorkloadRecord
+from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.rollout import Obstacle, Phase
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
@@ -311,7 +311,7 @@ def _served_ms(cluster: ClusterState, workload: WorkloadRecord) -> int | None:
     if not spec.together or not spec.together.after:
         return 0
     times_ms = [0]
-    for record in _needed(cluster, workload.instance, spec.together.after):
+    for record in _needed(cluster, workload):
         its_spec = cluster.version(record.workload_id, record.version).spec
         if not is_well(record, its_spec, cluster.nodes.get(record.node_uid)):
             return None
@@ -319,16 +319,11 @@ def _served_ms(cluster: ClusterState, workload: WorkloadRecord) -> int | None:
     return max(times_ms)
 
 
-def _needed(
-    cluster: ClusterState, instance_id: InstanceId, names: Iterable[str]
-) -> Iterator[AssignmentRecord]:
-    """Yield the replicas of the workloads of an application that have these names, unless they are done."""
-    for member in Dependencies(cluster, instance_id).members:
-        if member.spec.together and not set(names).isdisjoint(member.spec.together.names):
-            records = map(cluster.latest(member.workload_id).get, member.numbers)
-            yield from (
-                record for record in records if record and record.state is not AssignmentState.SUCCEEDED
-            )
+def _needed(cluster: ClusterState, workload: WorkloadRecord) -> Iterator[AssignmentRecord]:
+    """Yield the replicas that a workload waits for at its start, unless they are done or stopped."""
+    for _, _, row in Dependencies(cluster, workload.instance).of(workload):
+        records = map(cluster.latest(row.workload_id).get, () if row.stopping else row.numbers)
+        yield from (one for one in records if one and one.state is not AssignmentState.SUCCEEDED)
 
 
 def _usage_of(spec: WorkloadSpec) -> Usage:

@@ -61,7 +61,7 @@ class Dependencies:
         """Return whether a version needs the jobs of its own deployment, because it has not worked yet."""
         # A waiting replica of a rolled-back or replaced version may get its order before it is told to stop.
         is_given_up = row.version not in {self.cluster.workloads[row.workload_id].version, row.rollout.good}
-        return is_unproven(row) or (is_given_up and not has_run(self.cluster, row, row.version))
+        return row.is_unproven or (is_given_up and not has_run(self.cluster, row, row.version))
 
     def _counts(self, run: WorkloadRecord) -> bool:
         """Return whether a run is waited for: after a rollback only the one that had succeeded is."""
@@ -153,12 +153,6 @@ def awaited_among(
     """Return those of some workloads that one of them waits for, or one of ``by``."""
     names = {name for spec in (specs if by is None else by) if spec.together for name in spec.together.after}
     return [spec for spec in specs if spec.together and not names.isdisjoint(spec.together.names)]
-
-
-def is_unproven(row: WorkloadRecord) -> bool:
-    """Return whether a workload has a version of a deployment whose update is not through yet."""
-    is_deployed = bool(row.rollout.deployed_ms) and row.version == row.rollout.newest
-    return is_deployed and row.rollout.phase is not Phase.SETTLED
 
 
 def has_run(cluster: ClusterState, row: WorkloadRecord, version: int | None = None) -> bool:

@@ -16,7 +16,7 @@ from swarmlet.coordinator.apps.definitions import exact_image, is_job
 from swarmlet.coordinator.apps.records import Instance, Target, Trial
 from swarmlet.coordinator.apps.targets import find_definition_of, overlay
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.dependencies import awaited_among, has_run, is_unproven
+from swarmlet.coordinator.state.dependencies import awaited_among, has_run
 from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.names import has_failed, is_over
 from swarmlet.coordinator.state.rendering import find_definition, render_service
@@ -125,7 +125,7 @@ def _list_undecided(
         others = (row for row in members if row.workload_id != failed.workload_id and not row.stopping)
         return [
             failed,
-            *(row for row in others if is_unproven(row) and row.spec.together and failed.spec.together),
+            *(row for row in others if row.is_unproven and row.spec.together and failed.spec.together),
         ]
     # The update of a stopped service never ends, and must not hold up those that run.
     if not all(is_over(cluster, row) for row in members):

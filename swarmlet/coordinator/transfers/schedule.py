@@ -40,7 +40,7 @@ from swarmlet.coordinator.transfers.working_versions import for_backup, is_updat
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.backups import BackupRequest
 from swarmlet.model.cron import next_run
-from swarmlet.model.in_place import list_foreign_data
+from swarmlet.model.in_place import advise_other_tool, list_foreign_data
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
 from swarmlet.model.notes import Note
@@ -279,9 +279,7 @@ def _describe_partial(cluster: ClusterState, application: Application) -> Iterat
         step = "start or scale up that workload, or remove it from the file and deploy with --prune"
         yield Note(f"backup-partial:{name}", f"{lacks} {few(stopped, 3)}, which is stopped", step=step)
     if foreign := list_foreign_data([row.spec for row in application.workloads]):
-        step = (
-            f"back that up with another tool, add  exclude: [{', '.join(foreign)}]  to  x-backup,  and deploy"
-        )
+        step = f"{advise_other_tool(foreign)};  then deploy"
         yield Note(f"backup-foreign:{name}", f"{lacks} {few(foreign, 3)}", step=step)
 
 

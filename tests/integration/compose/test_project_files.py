@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 import uuid
@@ -136,7 +137,9 @@ def test_folders_in_place_are_the_projects_own_and_no_others(project: Project, t
     assert (project.said(), (project.folder / "data/copy").read_text()) == ("closed", "secret\n")
     assert "add --in-place" in project.deploy(works=False)
     backup = ("volume", "backup", project.folder.name, str(tmp_path / "backup.tar"))
-    assert "SWL-567" in project.home.stratoswarm(*backup).stderr
+    refusal = project.home.stratoswarm(*backup).stderr
+    assert "SWL-567" in refusal
+    assert re.search(r"exclude: \[\S*data\]", refusal), refusal
 
     (project.folder / "data").rename(tmp_path / "outside")
     (project.folder / "data").symlink_to(tmp_path / "outside")

@@ -61,6 +61,7 @@ class Operation(NamedTuple):
         jobs: The images of the jobs that it may run.
         may_migrate: Whether it may run a job on data that has had another version of that job.
         succeeds: Whether it exits with 0 on a calm cluster; ``None`` if it may be refused.
+        unfinished: Returns the states from which others go on if they end it early.
     """
 
     name: str
@@ -69,6 +70,7 @@ class Operation(NamedTuple):
     jobs: Iterable[str] = ()
     may_migrate: bool = False
     succeeds: bool | None = True
+    unfinished: Callable[[App], Iterable[App]] = lambda _app: []
 
 
 class Backup(NamedTuple):
@@ -87,6 +89,8 @@ class Life:
         #: The host folder in the file's ``x-backup``, if it has one.
         self.backup_folder = ""
         self.states = [App()]
+        #: What else a stop, a backup or a deployment may go on from, while a deployment is unfinished.
+        self._unfinished: list[App] = []
         self.backups: list[Backup] = []
         self.in_folder: Backup | None = None
         self.strangers: list[str] = []
@@ -144,43 +148,49 @@ class Life:
         file, overlaps = dict(self.file), not self.is_calm
 
         def whole(app: App) -> list[App]:
-            app = app._replace(pulls=app.pulls if pulls is None else pulls)
+            app = app.set_pulls(pulls)
             # It may fail with a bad deployment that it overlaps, and the schedule then stays.
             return [app.deploy(file, prune=prune), *[app] * overlaps]
 
-        every = () if pulls is None else ("--every", "night" if pulls else "off")
-        self._deploy("deploy", file, (*["--prune"] * prune, *every), whole)
+        def unfinished(app: App) -> Iterator[App]:
+            for opened in _list_subsets([*file]):
+                back = app.fail_to_deploy(file, opened).set_pulls(pulls)
+                yield from (back, back.keep_renames(file, opened))
 
-    def deploy_bad(self, name: str, *, prune: bool = False) -> None:
+        self._deploy("deploy", file, _list_options(prune, pulls), whole, unfinished)
+
+    def deploy_bad(self, name: str, *, prune: bool = False, pulls: bool | None = None) -> None:
         """Deploy the file with an image for one part that exits with 1."""
         image = f"{self.file[name].image.partition(':')[0]}:{next(self._numbers)}bad"
         file, began = {**self.file, name: self.file[name]._replace(image=image)}, len(self._programs)
         others, is_sure = [other for other in file if other != name], self.is_calm and not self.mishap
-        overlaps = not self.is_calm
 
         def whole(app: App) -> list[App]:
+            app = app.set_pulls(pulls)  # no rollback takes them back
             started = {one.service for one in self._programs[began:] if one.image in _list_images(file)}
             choices = [started - {name}] if is_sure else _list_subsets(others)
             back = [(app.fail_to_deploy(file, opened), opened) for opened in choices]
-            ends = [after for one, opened in back for after in (one, one.keep_renames(file, opened))]
-            # An earlier deployment whose added service has not failed yet stays, with its ports.
-            added = {one: file[one] for one in others if overlaps and one not in JOBS and file[one].volume}
-            kept = (one._replace(current=_open_ports(added | one.current), previous={}) for one in ends)
-            settings = {one.pulls for one in self.states}  # no rollback takes them back
-            every = [one._replace(pulls=pulls) for one in (*ends, *kept) for pulls in sorted(settings)]
-            return every if overlaps else ends
+            return [after for one, opened in back for after in (one, one.keep_renames(file, opened))]
 
-        self._deploy("bad deploy", file, ("--prune",) * prune, whole)
+        def unfinished(app: App) -> list[App]:  # the next one may replace its bad image in time
+            return [app.set_pulls(pulls).deploy(file, prune=prune)]
 
-    def _deploy(self, name: str, file: File, options: tuple[str, ...], whole) -> None:
+        self._deploy("bad deploy", file, _list_options(prune, pulls), whole, unfinished)
+
+    def _deploy(self, name: str, file: File, options: tuple[str, ...], whole, unfinished) -> None:
         self.write_file(file)
         self._forget_distant_volumes(file)
-        words, succeeds = ("deploy", "--no-adopt", *options), name == "deploy"
-        self._perform(Operation(name, words, whole, _list_images(file), may_migrate=True, succeeds=succeeds))
+        self._end_deployments()
+        words, jobs = ("deploy", "--no-adopt", *options), _list_images(file)
+        operation = Operation(name, words, whole, jobs, may_migrate=True, succeeds=name == "deploy")
+        self._perform(operation._replace(unfinished=unfinished))
+
+    def _end_deployments(self) -> None:
+        self.states = _drop_repeats([*self.states, *self._unfinished])
 
     def _forget_distant_volumes(self, file: File) -> None:
         """Delete what a recovery or a restore has left on the other node, if the file needs it again."""
-        if not (self.is_calm and self.is_surely(lambda app: app.current)):
+        if not (self.is_calm and self.is_surely(lambda app: app.current or any(app.data.values()))):
             return
         volumes, node = self._list_volumes(), self.find_node()
         unused = {part.volume for part in file.values()}.difference(*(app.volumes for app in self.states))
@@ -207,9 +217,11 @@ class Life:
         self._perform(Operation("restart", ("restart", "--app", "shop")))
 
     def stop(self) -> None:
+        self._end_deployments()
         self._perform(Operation("stop", ("stop", "--app", "shop"), lambda app: [app.stop()]))
 
     def stop_service(self, name: str) -> None:
+        self._end_deployments()
         self._perform(Operation("stop", ("stop", f"shop/{name}"), lambda app: [app.stop([name])]))
 
     def start(self) -> None:
@@ -234,7 +246,7 @@ class Life:
 
     def back_up(self, *, to_folder: bool = False) -> None:
         place = ("--folder", "backups") if to_folder else (f"{next(self._numbers)}.tar",)
-        backup = Backup(("shop", *place) if to_folder else place, self.states)
+        backup = Backup(("shop", *place) if to_folder else place, [*self.states, *self._unfinished])
         is_made = self._perform(Operation("backup", ("backup", "shop", *place))) == 0
         if to_folder:
             self.in_folder = backup if is_made else None
@@ -314,6 +326,9 @@ class Life:
             raise self._break(Promise.RESULT, f"{operation.name} exited with {code}")
         is_sure = is_undisturbed and operation.succeeds is not None
         is_whole = is_sure or (code == 0 and len(self._pending) == 1)
+        earlier = [*self._unfinished, *(after for app in self._unfinished for after in operation.whole(app))]
+        begun = (after for app in self.states for after in operation.unfinished(app))
+        self._unfinished = _drop_repeats([*earlier, *begun]) if is_overlapped else []
         self.states = _drop_repeats(whole if is_whole else [*whole, *self.states])
         if is_overlapped:
             self._left_jobs |= self._list_absent_jobs()
@@ -396,6 +411,7 @@ class Life:
             raise self._break(Promise.JOBS, self._wrong_jobs[0])
         self._compare_settings(running)
         self._pending.clear()
+        self._unfinished.clear()
         self._left_jobs |= self._list_absent_jobs()
         for program, volume in ((one, volume) for one in running for volume in one.folders):
             program.append(volume, f"wrote {(value := str(next(self._numbers)))}")
@@ -447,8 +463,9 @@ def _expect_services(app: App) -> list[tuple[str, ...]]:
     return sorted((name, part.image, *filter(None, [part.volume])) for name, part in app.running.items())
 
 
-def _open_ports(file: File) -> File:
-    return {name: part._replace(port=None) for name, part in file.items()}
+def _list_options(prune: bool, pulls: bool | None) -> tuple[str, ...]:
+    every = () if pulls is None else ("--every", "night" if pulls else "off")
+    return (*["--prune"] * prune, *every)
 
 
 def _list_images(file: File) -> set[str]:
@@ -460,7 +477,7 @@ def _list_subsets(names: list[str]) -> list[tuple[str, ...]]:
 
 
 def _drop_repeats(states: list[App]) -> list[App]:
-    return [app for index, app in enumerate(states) if app not in states[:index]]
+    return [*{app.make_key(): app for app in states}.values()]
 
 
 def _find_other(node: str) -> str:

@@ -57,6 +57,13 @@ class App(NamedTuple):
     def volumes(self) -> set[str]:
         return {part.volume for part in self.current.values() if part.volume}
 
+    def make_key(self) -> tuple:
+        """Return a value that equal states share, and that can be hashed."""
+        return tuple(frozenset(one.items()) if isinstance(one, Mapping) else one for one in self)
+
+    def set_pulls(self, pulls: bool | None) -> App:
+        return self if pulls is None else self._replace(pulls=pulls)
+
     def deploy(self, file: File, *, prune: bool) -> App:
         """Deploy a good file. A part that has left it stays, unless a service has taken over its volume."""
         taken = {part.volume for name, part in file.items() if part.volume and name not in JOBS}

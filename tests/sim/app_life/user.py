@@ -96,12 +96,15 @@ class User:
     def _deploy(self) -> None:
         for _ in range(self._dice.randint(1, 2)):
             self._edit()
-        self._life.deploy(prune=self._toss(), pulls=self._dice.choice([None, None, None, True, False]))
+        self._life.deploy(**self._draw_options())
 
     def _deploy_bad(self) -> None:
         if self._toss():
             self._edit()
-        self._life.deploy_bad(self._choose(self._life.file.keys() - {"seed"}), prune=self._toss())
+        self._life.deploy_bad(self._choose(self._life.file.keys() - {"seed"}), **self._draw_options())
+
+    def _draw_options(self) -> dict:
+        return {"prune": self._toss(), "pulls": self._dice.choice([None, None, None, True, False])}
 
     def _stop(self) -> None:
         names = set.intersection(*({*app.running} for app in self._life.states))

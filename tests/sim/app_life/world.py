@@ -270,6 +270,7 @@ def open_world(on_program: Callable[[Program], None] = lambda _program: None) ->
             "PATH": folder / "no-programs",
         }.items():
             patch.setenv(name, str(value))
+        patch.setattr(command_line, "build", functools.cache(command_line.build))  # a tenth of the time
         patch.setattr(wiring_module, "Link", Line)
         patch.setattr(wiring_module, "Hub", lambda line, *parts: Hub(line.native, *parts))
         patch.setattr(leader, "Wiring", world.wire)

@@ -10,7 +10,7 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.definitions import may_pull
-from swarmlet.coordinator.apps.records import Aim, PullSchedule, Purpose
+from swarmlet.coordinator.apps.records import Aim, PullSchedule
 from swarmlet.coordinator.control.access.name_checks import permitted, refuse_offsite
 from swarmlet.coordinator.control.access.privileged_apps import refuse_privileged
 from swarmlet.coordinator.control.access.roles import Role
@@ -138,9 +138,7 @@ async def planned(
     """
     ids, cluster = [secrets.token_hex(8) for _ in request.workloads], context.services.cluster
     aim = occasion.aim
-    if (
-        occasion._replace(operation=UNSET) == _BY_USER and not context.access.scope
-    ):  # a restricted user may deploy no schedule
+    if occasion.is_by_user and not context.access.scope:  # a restricted user may deploy no schedule
         request, aim = backup_schedules.keep_own(cluster, request, aim)
     requested = _specs(request, ids)
     refuse_privileged(context, (), request.app)  # also if it only prunes
@@ -154,9 +152,8 @@ async def planned(
         refuse_limited_neighbours(cluster, request.app, [item.name for item in request.workloads])
     if not request.privileged:
         refuse_new_privileges(cluster, request.app, completed)
-    is_by_user = occasion.stored is None and aim.purpose is Purpose.DEPLOY
     warnings += tuple(
-        dict.fromkeys(in_place_warnings(cluster, request.app, completed, is_by_user=is_by_user))
+        dict.fromkeys(in_place_warnings(cluster, request.app, completed, is_by_user=occasion.is_by_user))
     )
     warnings += tuple(host_names.doubled(request.app, completed))
     warnings += tuple(domain_claims.misspelt_endings(completed))
@@ -174,7 +171,7 @@ async def planned(
     old_pins.refuse(cluster, diffs)
     refuse_uncopied_schedules(cluster, specs)
     refuse_unpinned_volumes(cluster, specs)
-    if is_by_user:
+    if occasion.is_by_user:
         refuse_foreign_data(specs)
         refuse_lost_order(cluster, request, specs)
         warnings += await _check_deletions(context, request, diffs)

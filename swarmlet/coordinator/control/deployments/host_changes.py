@@ -14,7 +14,7 @@ from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.volume_owners import name_volume
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.agent_facts import MAPS_ROOT, PRIVILEGED
-from swarmlet.model.in_place import list_foreign_data, sources_of, why_not_copied
+from swarmlet.model.in_place import advise_other_tool, list_foreign_data, sources_of, why_not_copied
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
 from swarmlet.model.paths import from_root
@@ -121,7 +121,7 @@ def refuse_foreign_data(specs: Sequence[WorkloadSpec]) -> None:
     if any(spec.backup and spec.backup.folder for spec in specs) and (names := list_foreign_data(specs)):
         raise invalid_request(
             f"backups cannot include what the app writes to {few(names, 5)}",
-            f"back that up with another tool, and add  exclude: [{', '.join(names)}]  to  x-backup",
+            advise_other_tool(names),
         )
 
 

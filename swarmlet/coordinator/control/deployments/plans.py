@@ -9,7 +9,7 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from swarmlet.coordinator.apps.operations import Progress
-from swarmlet.coordinator.apps.records import Aim
+from swarmlet.coordinator.apps.records import Aim, Purpose
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.store.work_commands import Adjust, History, Steer
 from swarmlet.model.pulls import Finding
@@ -36,6 +36,11 @@ class Occasion(NamedTuple):
     done: Collection[str] | None = None
     is_held: bool = False
     operation: Progress = UNSET
+
+    @property
+    def is_by_user(self) -> bool:
+        """Whether a user has sent the workloads, and the cluster has not made them from its records."""
+        return self.stored is None and self.aim.purpose is Purpose.DEPLOY
 
 
 class Resumed(NamedTuple):

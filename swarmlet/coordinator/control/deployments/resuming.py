@@ -21,7 +21,7 @@ from swarmlet.coordinator.store.work_commands import History
 from swarmlet.errors import SwarmletError
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.records import VersionRecord, WorkloadRecord
-from swarmlet.model.workload import WorkloadSpec, ends_by_itself
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself, with_schedule_of
 
 
 async def list_resumed(
@@ -73,4 +73,4 @@ async def _resume(
         secrets = (await find_runnable(context, stopped, number)).spec.secrets
     except SwarmletError:
         return None
-    return Resumed(history, replace(worked, secrets=secrets, replicas=spec.replicas))
+    return Resumed(history, replace(with_schedule_of(worked, spec), secrets=secrets, replicas=spec.replicas))

@@ -21,7 +21,7 @@ from swarmlet.coordinator.scheduling.colocation import members_of
 from swarmlet.coordinator.scheduling.updates.replica_evaluation import EarlyJob
 from swarmlet.coordinator.scheduling.updates.rollout import ON_TRIAL, starts_first
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.dependencies import Dependencies, has_run, is_unproven
+from swarmlet.coordinator.state.dependencies import Dependencies, has_run
 from swarmlet.coordinator.state.instances import list_unstopped
 from swarmlet.coordinator.state.job_results import find_done
 from swarmlet.coordinator.state.names import is_over
@@ -307,7 +307,7 @@ def _delay(row: WorkloadRecord) -> str:
 
 def is_untouched(cluster: ClusterState, row: WorkloadRecord) -> bool:
     """Return whether a deployment has to stop the old copies of a workload first, and none has ended."""
-    if not is_unproven(row) or row.rollout.phase not in EXCHANGING or starts_first(row.spec):
+    if not row.is_unproven or row.rollout.phase not in EXCHANGING or starts_first(row.spec):
         return False
     records = [*map(cluster.latest(row.workload_id).get, row.numbers)]
     return bool(records) and all(

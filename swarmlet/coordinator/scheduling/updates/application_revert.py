@@ -19,7 +19,7 @@ from swarmlet.coordinator.scheduling.updates.replica_evaluation import Now
 from swarmlet.coordinator.scheduling.updates.rollout import go_back
 from swarmlet.coordinator.scheduling.updates.way_back import WayBack
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.dependencies import Dependencies, has_run, is_unproven
+from swarmlet.coordinator.state.dependencies import Dependencies, has_run
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.rendering import render
 from swarmlet.coordinator.state.replicas import ENDED_ITSELF
@@ -173,7 +173,7 @@ def _failed_versions(
 ) -> Iterator[_Failure]:
     """Yield the versions whose updates have failed, or that die soon after them."""
     for row in updated:
-        is_through = row.rollout.through or not is_unproven(row)  # but for replicas on nodes that are down
+        is_through = row.rollout.through or not row.is_unproven  # but for replicas on nodes that are down
         is_watched = is_through and now_ms - row.rollout.deployed_ms < PROBATION_MS
         if _has_failed(row):
             yield _Failure(row, Why(row.rollout.reason, cause_of(row.rollout)))
@@ -189,7 +189,7 @@ def _failed_dependencies(
 ) -> Iterator[_Failure]:
     """Yield the tasks and the new services for which a part of a deployment would wait for ever."""
     cluster = application.cluster
-    unproven = {row.workload_id for row in updated if is_unproven(row)}
+    unproven = {row.workload_id for row in updated if row.is_unproven}
     new = {row.workload_id for row in created}
     for row in application.members:
         for dependency in application.of(row):

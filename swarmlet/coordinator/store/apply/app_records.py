@@ -15,7 +15,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from swarmlet.coordinator.apps import adoption, targets
-from swarmlet.coordinator.apps.definitions import may_be_job
+from swarmlet.coordinator.apps.definitions import may_be_job, with_pull_schedule
 from swarmlet.coordinator.apps.records import Aim, Definition, DefinitionKey, Instance, Target
 from swarmlet.coordinator.store import apps, queries, rows
 from swarmlet.coordinator.store.effects import Effects
@@ -23,7 +23,7 @@ from swarmlet.coordinator.store.results import lost_race
 from swarmlet.coordinator.store.work_commands import Adjust, AdoptApps, Asked, Deploy, Steer
 from swarmlet.model.records import NO_INSTANCE, InstanceId, VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Dropped
-from swarmlet.model.workload import ends_by_itself
+from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
 
 def adopt(db: sqlite3.Connection, _command: AdoptApps, effects: Effects) -> None:
@@ -90,6 +90,12 @@ def follow_version(
     if followed.done != instance.done:  # it may keep running this time
         apps.set_success(db, _key_of(instance, before), effects, has_succeeded=False)
     apps.save_instance(db, followed, effects)
+
+
+def with_pulls(db: sqlite3.Connection, row: WorkloadRecord, spec: WorkloadSpec) -> WorkloadSpec:
+    """Return another version of a workload with the pull schedule that its instance has now."""
+    instance = _find(db, row)
+    return with_pull_schedule(spec, instance.pulls) if instance and instance.pulls is not None else spec
 
 
 def _key_of(instance: Instance, row: WorkloadRecord) -> DefinitionKey:

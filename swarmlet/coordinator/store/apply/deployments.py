@@ -95,11 +95,8 @@ def update(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
         rollout = sized(rollout, workload.numbers, request.spec.replicas)
     rollout = replace(rollout, revision=workload.rollout.revision + 1)
     is_restart, before = not (isinstance(command, Deploy) and command.aim), workload.rollout
-    is_on_trial = (
-        before.deployed_ms and before.phase is not Phase.SETTLED and workload.version == before.newest
-    )
     # A restart or a new secret does not take a version out of its unfinished deployment.
-    if is_restart and is_on_trial and apps.are_kept(db):
+    if is_restart and workload.is_unproven and apps.are_kept(db):
         checks, deployed_ms = (before.image_check, before.port_check), before.deployed_ms
     else:
         checks, deployed_ms = (request.image_check, request.port_check), at_ms if request.joint else 0

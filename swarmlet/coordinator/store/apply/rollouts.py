@@ -36,7 +36,7 @@ def steer(db: sqlite3.Connection, command: Steer, effects: Effects) -> None:
                 f"version {command.version} of {workload.spec.full_name} is no longer in the update history"
             )
             raise invalid_request(detail, "deploy that version again")
-        wanted = stored
+        wanted = replace(stored, spec=app_records.with_pulls(db, workload, stored.spec))
     become(db, workload, wanted, command.rollout, effects)
 
 
