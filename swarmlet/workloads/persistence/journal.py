@@ -67,7 +67,7 @@ _decoder: msgspec.msgpack.Decoder[JournalState] = msgspec.msgpack.Decoder(Journa
 
 
 def _is_private(state: JournalState) -> bool:
-    specs = [replica.assignment.spec for replica in state.replicas]
+    specs = (replica.assignment.spec for replica in state.replicas)
     return any(all_env(spec) for spec in specs if spec.env or spec.before or spec.container)
 
 
@@ -96,6 +96,8 @@ class Journal:
         #: Whether the state on disk has the prefix :data:`EDITED`.
         self._is_edited = False
         self._may_edit = True
+        #: The encoded replicas of the last state by their ``id``, which holding each one keeps unique.
+        self._encoded: dict[int, tuple[Replica, msgspec.Raw]] = {}
 
     def load(self) -> tuple[JournalState, SwarmletError | None]:
         """Return the state on disk, and the error when it could not be read.
@@ -154,7 +156,7 @@ class Journal:
         Raises:
             SwarmletError: ``SWL-302`` disk full, ``SWL-301`` not writable. The state on disk is unharmed.
         """
-        plain = _encoder.encode(state)
+        plain = self._encode(state)
         may_edit = self._may_edit and len(plain) > LEAST
         if plain == self._saved and (may_edit or not self._is_edited):
             return False
@@ -163,6 +165,15 @@ class Journal:
             self._save_whole(close(plain), may_edit=may_edit)
         self._saved = plain
         return True
+
+    def _encode(self, state: JournalState) -> bytes:
+        """Return a state as MessagePack; only the replicas that have changed are encoded again."""
+        known = self._encoded
+        self._encoded = {
+            id(one): known.get(id(one)) or (one, msgspec.Raw(_encoder.encode(one))) for one in state.replicas
+        }
+        replicas = [self._encoded[id(one)][1] for one in state.replicas]
+        return _encoder.encode(msgspec.structs.replace(state, replicas=replicas))
 
     def stop_editing(self) -> None:
         """Write the whole state from the next :meth:`save` on, so that an earlier release can read it."""
