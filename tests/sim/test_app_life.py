@@ -443,6 +443,21 @@ def test_a_new_backup_schedule_stays_if_the_deployment_of_a_stopped_app_fails() 
         assert (spec["image"], spec["backup"]["schedule"]) == ("db:0", "0 4 1 7 *")
 
 
+def test_an_app_without_data_is_not_split_by_a_service_that_returns_to_its_volume() -> None:
+    with begin_life() as life:
+        life.deploy()
+        life.move()
+        life.remove(with_volumes=False)
+        del life.file["db"]
+        life.deploy()
+        assert life.find_node() == "a"
+        life.add_service("db", "data")
+        life.write_file(life.file)
+        assert "db would not run with the rest of shop on a" in life.world.run("deploy").output
+        life.world.run_well("migrate", "shop", "--to", "b")
+        life.deploy()
+
+
 def test_a_removed_app_is_not_split_between_the_nodes_of_its_old_volumes() -> None:
     with begin_life() as life:
         life.deploy()

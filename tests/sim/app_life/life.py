@@ -193,7 +193,10 @@ class Life:
         if not (self.is_calm and self.is_surely(lambda app: app.current or any(app.data.values()))):
             return
         volumes, node = self._list_volumes(), self.find_node()
-        unused = {part.volume for part in file.values()}.difference(*(app.volumes for app in self.states))
+        # A service is tied to all volumes under its name.
+        needed = {one["name"] for one in volumes if one["workload"].rpartition("/")[2] in file}
+        needed |= {part.volume for part in file.values()}
+        unused = needed.difference(*(app.volumes for app in self.states))
         for name in unused - {one["name"] for one in volumes if one["node"] == node}:
             if any(one["name"] == name for one in volumes):
                 self.world.run_well("volume", "rm", name, "--app", "shop", "--yes")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from swarmlet.coordinator.scheduling.colocation import current_seat
 from swarmlet.coordinator.scheduling.shared_volumes import rows_of
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -57,8 +58,8 @@ def refuse_split(cluster: ClusterState, specs: Sequence[WorkloadSpec]) -> None:
         if (uses := {uid: one.used_ms for uid, one in cluster.homes.copies(key).items() if not one.lost})
     ]
     if members:
-        homes = (home_of(cluster, row, 0) for row in members if row.spec.name in present)
-        home = next((node.node_uid for node in homes if node), "")
+        seat = current_seat(cluster, specs[0].app, [row for row in members if row.spec.name in present])
+        home = seat.node.node_uid if seat and seat.node else ""
     else:
         home = max(((ms, uid) for _, _, uses in joining for uid, ms in uses.items()), default=(0, ""))[1]
     for spec, key, uses in (one for one in joining if home and home not in one[2]):
