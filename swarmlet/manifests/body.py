@@ -159,10 +159,16 @@ def _check_parts(
         yield from _check_fields(kind, value, f"{name}." if path else "", path)
 
 
+@cache  # each call of ``fields`` evaluates all annotations again
+def list_fields(kind: type[msgspec.Struct]) -> Mapping[str, msgspec.structs.FieldInfo]:
+    """Return the fields of a struct by their names in JSON."""
+    return {field.encode_name: field for field in msgspec.structs.fields(kind)}
+
+
 def _check_fields(
     kind: type[msgspec.Struct], value: dict[str, Any], prefix: str, path: tuple[str | int, ...]
 ) -> Iterator[InvalidField]:
-    known = {field.encode_name: field for field in msgspec.structs.fields(kind)}
+    known = list_fields(kind)
     for key, item in value.items():
         if key in known:
             yield from _check(known[key].type, item, prefix + key, "", (*path, key))

@@ -279,7 +279,7 @@ def _at(value: Value, path: Iterable[str | int]) -> Value:
 
 def _struct(kind: type[msgspec.Struct], value: Value, faults: list[Fault]) -> dict[str, Any]:
     """Return the fields of a map as a request has them; what is wrong is added to ``faults``."""
-    known = {field.encode_name: field.type for field in msgspec.structs.fields(kind)}
+    known = {name: field.type for name, field in body.list_fields(kind).items()}
     also_known: tuple[str, ...] = ()
     if kind is body.limited(SubmitRequest):
         known = {name: hint for name, hint in known.items() if name not in NOT_IN_FILES}

@@ -422,11 +422,11 @@ class Life:
 
     def _compare_settings(self, running: list[Program]) -> None:
         for name in {program.service for program in running}:
-            spec = json.loads(self.world.run_well("inspect", f"shop/{name}", "-q", "-o", "json"))["spec"]
-            port = next((one["publish"] for one in spec["ports"]), 0)
+            spec = self.world.find_spec("shop", name)
+            port = next((one.publish for one in spec.ports), 0)
             self._keep_states(Promise.SETTINGS, port, lambda app: _or_else(app.current[name].port, port))  # noqa: B023
             self._keep_states(
-                Promise.SETTINGS, bool(spec.get("pulled", {}).get("every")), lambda app: app.pulls
+                Promise.SETTINGS, bool(spec.pulled and spec.pulled.every), lambda app: app.pulls
             )
 
     def _keep_states(self, promise: Promise, seen: object, expect: Callable[[App], object]) -> None:

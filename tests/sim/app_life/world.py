@@ -25,13 +25,14 @@ from swarmlet.coordinator.apps.targets import list_needed
 from swarmlet.coordinator.host.listeners import ListenOptions
 from swarmlet.coordinator.mesh.hub import Hub
 from swarmlet.coordinator.nodes.streams import Streams
-from swarmlet.coordinator.state.instances import list_members
+from swarmlet.coordinator.state.instances import find_latest, list_members
 from swarmlet.coordinator.state.names import is_over, is_replaced
 from swarmlet.coordinator.state.rendering import find_definition, render
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import AdmitNode, AnyCommand
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.coordinator.wiring import CoordinatorConfig, Wiring
+from swarmlet.model.workload import WorkloadSpec
 from swarmlet.workloads import reconciler
 from tests.sim.app_life.engine import Program
 from tests.sim.app_life.line import Line
@@ -96,6 +97,10 @@ class World:
         if self._line is None or wiring.cluster.rolling or wiring.cluster.holds:
             return True
         return any(not job.ended for job in wiring.transfers.jobs.views())
+
+    def find_spec(self, app: str, service: str) -> WorkloadSpec:
+        cluster = self._wiring.cluster
+        return find_latest(cluster, cluster.apps.find_instance(app), service).spec
 
     def read_store(self) -> Snapshot:
         return self.wait_for(self._wiring.store.read(queries.snapshot))
