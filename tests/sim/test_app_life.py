@@ -410,6 +410,22 @@ def fail_to_deploy_a_stopped_app_while_turning_on_pulls(life: Life) -> None:
     life.deploy_bad("web", pulls=True)
 
 
+@story
+def fail_to_deploy_another_port_while_digests_become_known(life: Life) -> None:
+    life.restart()
+    life.change_port("db")
+    life.deploy_bad("web", pulls=True)
+
+
+@story
+def roll_back_a_stopped_app_that_has_turned_off_pulls(life: Life) -> None:
+    life.deploy(pulls=True)
+    life.stop()
+    life.change_image("web")
+    life.deploy(pulls=False)
+    life.roll_back()
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:

@@ -89,6 +89,14 @@ def with_pull_schedule(spec: WorkloadSpec, schedule: PullSchedule) -> WorkloadSp
     return replace(spec, pulled=UNSET if pulled == Pulled() else pulled)
 
 
+def with_learnt_digest(spec: WorkloadSpec, running: WorkloadSpec) -> WorkloadSpec:
+    """Return an earlier definition with the digest that its tag has since been found to have on the nodes."""
+    own, learnt = spec.pulled or Pulled(), running.pulled or Pulled()
+    if own.digest or not learnt.since_ms or not has_tag(spec) or spec.image != running.image:
+        return spec
+    return replace(spec, pulled=replace(own, digest=learnt.digest, since_ms=learnt.since_ms))
+
+
 def exact_image(spec: WorkloadSpec) -> str | None:
     """Return a workload's image, with its digest if that is known."""
     return pinned_image(spec) if spec.pushed is None else spec.pushed.digest

@@ -390,6 +390,9 @@ class ClusterState:
     def put_workload(self, workload: WorkloadRecord) -> None:
         """Store a workload's record; it becomes dirty, unless only its reason for waiting changed."""
         before = self.workloads.get(workload.workload_id)
+        if before is not None and self.version(workload.workload_id, workload.version).spec != workload.spec:
+            self._unsealed_specs.pop((workload.workload_id, workload.version), None)
+            self._node_specs.pop((workload.workload_id, workload.version), None)  # a retry renews secrets
         self.workloads[workload.workload_id] = workload
         self.homes.put_workload(workload)
         self._mark_unadopted(workload)
@@ -399,9 +402,6 @@ class ClusterState:
             self._versions.setdefault(workload.workload_id, {})[before.version] = VersionRecord(
                 workload.workload_id, before.version, before.spec, before.env
             )
-        if before is not None and before.version == workload.version and before.spec != workload.spec:
-            self._unsealed_specs.pop((workload.workload_id, workload.version), None)
-            self._node_specs.pop((workload.workload_id, workload.version), None)  # a retry renews secrets
         if workload.workload_id not in self._replicas:
             self._replicas[workload.workload_id] = Replicas(workload.numbers, workload.version)
         self.replicas(workload.workload_id).want(workload.numbers, workload.version)

@@ -8,6 +8,7 @@ from swarmlet.coordinator.apps.definitions import (
     find_pull_schedule,
     is_job,
     may_pull,
+    with_learnt_digest,
     with_pull_schedule,
 )
 from swarmlet.coordinator.apps.records import Definition, DefinitionKey, Instance, PullSchedule, Target
@@ -47,6 +48,7 @@ def render_service(
         present = find_definition(cluster, instance, service, find_definition_of(instance, row, row.version))
         spec = cluster.unseal(definition.record)
         spec = with_settings_change(spec, present.record.spec, row.spec) if present else spec
+    spec = with_learnt_digest(spec, row.spec)
     is_everywhere = Mode.DAEMON in {spec.mode, row.spec.mode}
     return replace(with_schedule_of(spec, row.spec), replicas=spec.replicas if is_everywhere else row.wanted)
 

@@ -100,7 +100,7 @@ class World:
 
     def find_spec(self, app: str, service: str) -> WorkloadSpec:
         cluster = self._wiring.cluster
-        return find_latest(cluster, cluster.apps.find_instance(app), service).spec
+        return cluster.whole_spec(find_latest(cluster, cluster.apps.find_instance(app), service).workload_id)
 
     def read_store(self) -> Snapshot:
         return self.wait_for(self._wiring.store.read(queries.snapshot))
