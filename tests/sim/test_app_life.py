@@ -426,6 +426,14 @@ def roll_back_a_stopped_app_that_has_turned_off_pulls(life: Life) -> None:
     life.roll_back()
 
 
+@story
+def fail_again_with_a_service_that_was_stopped_during_a_bad_update(life: Life) -> None:
+    life.mishap = Mishap("overlap", 2)
+    life.deploy_bad("web")
+    life.stop_service("web")
+    life.deploy_bad("web")
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:

@@ -169,7 +169,9 @@ class Life:
             app = app.set_pulls(pulls)  # no rollback takes them back
             started = {one.service for one in self._programs[began:] if one.image in _list_images(file)}
             choices = [started - {name}] if is_sure else _list_subsets(others)
-            back = [(app.fail_to_deploy(file, opened), opened) for opened in choices]
+            # Nobody can tell whether the pulled image of a stopped service is the one that it had.
+            pulls_of = {frozenset(), app.stopped if app.pulls else frozenset()}
+            back = [(app.fail_to_deploy(file, opened, new), opened) for opened in choices for new in pulls_of]
             return [after for one, opened in back for after in (one, one.keep_renames(file, opened))]
 
         def unfinished(app: App) -> list[App]:  # the next one may replace its bad image in time
@@ -228,7 +230,12 @@ class Life:
         self._perform(Operation("stop", ("stop", f"shop/{name}"), lambda app: [app.stop([name])]))
 
     def start(self) -> None:
-        self._perform(Operation("start", ("start", "shop"), lambda app: [app.start()], self._list_jobs()))
+        # While others run, a service goes on with the update during which it was stopped.
+        is_good = self.is_surely(
+            lambda app: not any(one.endswith("bad") for one in _list_images(app.current))
+        )
+        start = Operation("start", ("start", "shop"), lambda app: [app.start()], self._list_jobs())
+        self._perform(start._replace(succeeds=is_good or None))
 
     def remove(self, *, with_volumes: bool) -> None:
         words = ("rm", "shop", "--yes", *["--volumes"] * with_volumes)
@@ -268,6 +275,7 @@ class Life:
         def whole(app: App) -> list[App]:
             return [app.restore_volumes(saved, ["data"]) for saved in backup.states]
 
+        self._left_jobs |= self._list_absent_jobs(backup.states)
         words = ("restore", *backup.words, "--replace", "--only", "data")
         self._perform(Operation("restore --only", words, whole, self._list_jobs(), may_migrate=True))
 
@@ -374,8 +382,9 @@ class Life:
         ):
             self._wrong_jobs.append(f"{program.image} ran on data that had {done[-1]}")
 
-    def _list_absent_jobs(self) -> set[str]:
-        return {f"{job}-job" for app in self.states for job in JOBS if app.current and job not in app.current}
+    def _list_absent_jobs(self, states: Iterable[App] | None = None) -> set[str]:
+        files = [app.current for app in states or self.states if app.current]
+        return {f"{job}-job" for file in files for job in JOBS if job not in file}
 
     def check(self) -> None:
         """Wait until the cluster is calm, and compare it with the model."""

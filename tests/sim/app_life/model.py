@@ -75,12 +75,16 @@ class App(NamedTuple):
         previous = unchanged if current == self.current else self.current
         return self._replace(current=current, previous=previous, stopped=self.stopped.intersection(kept))
 
-    def fail_to_deploy(self, file: File, opened: Collection[str]) -> App:
-        """Go back from a bad file; the services in ``opened`` have given their data to a good new image."""
+    def fail_to_deploy(self, file: File, opened: Collection[str], pulled: Collection[str] = ()) -> App:
+        """Go back from a bad file; the services in ``opened`` have given their data to a good new image.
+
+        An image is new if it has another tag, or its service is among the ``pulled`` ones.
+        """
         kept = {
             name: part._replace(image=file[name].image, port=None)
             for name, part in self.services.items()
-            if name in opened and name in file and part.volume and part.image != file[name].image
+            if name in opened and name in file and part.volume
+            if name in pulled or part.image != file[name].image
         }
         return self._replace(
             current={**self.current, **kept},

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Final
 
 from msgspec import UNSET, UnsetType
@@ -81,14 +81,18 @@ def make_aim(cluster: ClusterState, plan: Plan) -> Aim | UnsetType:
     if (instance := cluster.apps.instances.get(cluster.apps.find_instance(app))) is None:
         return aim
     defines = () if plan.occasion.stored is not None else tuple(_list_redefined(cluster, instance, plan))
-    return with_unproven(cluster, instance, replace(aim, defines=defines))
+    created = {diff.spec.own_name for diff in plan.diffs if diff.change is Change.CREATE}
+    return with_unproven(cluster, instance, replace(aim, defines=defines), created)
 
 
-def with_unproven(cluster: ClusterState, instance: Instance, aim: Aim) -> Aim:
-    """Return the aim of a deployment with what worked before those that are unfinished."""
+def with_unproven(cluster: ClusterState, instance: Instance, aim: Aim, starting: Collection[str] = ()) -> Aim:
+    """Return the aim of a deployment with what worked before those that are unfinished.
+
+    The update of a stopped service goes on if the deployment is ``starting`` that service.
+    """
     if aim.purpose is not Purpose.DEPLOY:
         return aim
-    safe = find_safe_target(cluster, instance)
+    safe = find_safe_target(cluster, instance, starting=starting)
     # Whether a new image has to stay with its data is decided if this deployment fails.
     good = {name: one for name, one in safe.good.items() if safe.staying.get(name) not in _DECIDED}
     return replace(aim, unproven=compare(instance.target, overlay(instance.target, good)))
