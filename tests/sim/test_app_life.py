@@ -434,6 +434,37 @@ def fail_again_with_a_service_that_was_stopped_during_a_bad_update(life: Life) -
     life.deploy_bad("web")
 
 
+@story
+def add_a_service_again_whose_volume_stayed_on_a_lost_node(life: Life) -> None:
+    life.back_up(to_folder=True)
+    life.add_service("cache", "files")
+    life.deploy()
+    life.recover()
+    life.deploy()
+
+
+@story
+def restore_a_removed_app_with_a_job_from_the_time_of_pulls(life: Life) -> None:
+    life.change_image("migrate")
+    life.deploy(pulls=True)
+    del life.file["migrate"]
+    life.deploy(pulls=False)
+    life.back_up()
+    life.remove(with_volumes=True)
+    life.restore(life.backups[0])
+
+
+@story
+def back_up_while_a_bad_update_prunes_a_job(life: Life) -> None:
+    life.change_image("seed")
+    life.deploy()
+    del life.file["seed"]
+    life.mishap = Mishap("overlap", 4)
+    life.deploy_bad("web", prune=True)
+    life.back_up()
+    life.restore(life.backups[0])
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:

@@ -9,7 +9,6 @@ an image declares, and host folders, count once a node has reported them.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from typing import Final
 
 from swarmlet.coordinator.feasibility.filters import NodeRefusal
 from swarmlet.coordinator.state.cluster_state import ClusterState
@@ -20,8 +19,6 @@ from swarmlet.model.records import AssignmentRecord, NodeRecord, WorkloadRecord
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import TERMINAL, AssignmentState
 from swarmlet.model.volumes import owners
-
-_REPORTED_ENDS: Final = TERMINAL - {AssignmentState.LOST}
 
 
 def home_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> NodeRecord | None:
@@ -113,14 +110,20 @@ def _placed_since(
     for name, number in owned_by:
         for workload_id in cluster.homes.ids_of(name) - {workload.workload_id}:
             earlier = cluster.latest(workload_id).get(number)
-            # A node reports its volumes with the end of a replica, and again when one is removed.
-            is_told = (
-                cluster.workloads[workload_id].stopping
-                and earlier is not None
-                and earlier.state in _REPORTED_ENDS
-            )
-            if earlier is not None and not is_told and _had_volumes(cluster, earlier):
+            if earlier and _had_volumes(cluster, earlier) and not _has_reported_since(cluster, earlier):
                 yield {earlier.node_uid: earlier.created_ms}
+
+
+def _has_reported_since(cluster: ClusterState, record: AssignmentRecord) -> bool:
+    """Return whether a node has reported its volumes since a replica of a stopped workload had them.
+
+    It does so with the end of a replica, when it returns, and when a volume is removed.
+    """
+    if not cluster.workloads[record.workload_id].stopping or record.state not in TERMINAL:
+        return False
+    node = cluster.nodes.get(record.node_uid)
+    has_returned = node is not None and node.state_since_ms > record.state_since_ms
+    return record.state is not AssignmentState.LOST or has_returned
 
 
 def _epoch(record: AssignmentRecord | None) -> int:

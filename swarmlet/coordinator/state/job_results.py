@@ -9,9 +9,10 @@ from __future__ import annotations
 import enum
 from collections.abc import Collection, Sequence
 
-from swarmlet.coordinator.apps.records import Instance
+from swarmlet.coordinator.apps.records import Instance, Target
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import awaited_among
+from swarmlet.coordinator.state.rendering import find_definition
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.volumes import Key, key_of
@@ -81,3 +82,9 @@ def _exists(cluster: ClusterState, key: Key) -> bool:
     owners = filter(None, map(cluster.workloads.get, cluster.homes.ids_of(key[0])))
     using = (row for row in owners if key in _list_keys([row.spec]))
     return any(is_live(record) for row in using for record in cluster.latest(row.workload_id).values())
+
+
+def returns_as_done(cluster: ClusterState, instance: Instance, target: Target, job: str) -> bool:
+    """Return whether a target has a job that had succeeded before an unfinished deployment pruned it."""
+    definition = find_definition(cluster, instance, job, target.services.get(job, 0))
+    return job not in instance.target.services and definition is not None and definition.has_succeeded

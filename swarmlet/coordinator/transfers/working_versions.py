@@ -10,13 +10,19 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from swarmlet.coordinator.apps.definitions import exact_image, fingerprint_job, is_job
+from swarmlet.coordinator.apps.definitions import exact_image, fingerprint_job, is_job, with_pull_schedule
 from swarmlet.coordinator.apps.records import Instance
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import find_latest, list_members
-from swarmlet.coordinator.state.job_results import find_done
+from swarmlet.coordinator.state.job_results import find_done, returns_as_done
 from swarmlet.coordinator.state.lost_volumes import loss_of
-from swarmlet.coordinator.state.rendering import find_definition, find_version, render, render_service
+from swarmlet.coordinator.state.rendering import (
+    find_definition,
+    find_pulls,
+    find_version,
+    render,
+    render_service,
+)
 from swarmlet.coordinator.state.safe_target import (
     SafeTarget,
     Staying,
@@ -116,14 +122,22 @@ def _with_spec(
 
 
 def whole_spec_of(cluster: ClusterState, row: WorkloadRecord) -> WorkloadSpec:
-    """Return the specification of a chosen workload, with its variables."""
-    return replace(cluster.unseal(row), replicas=max(1, row.wanted))
+    """Return the specification of a chosen workload, with its variables and its app's pull schedule."""
+    spec = replace(cluster.unseal(row), replicas=max(1, row.wanted))
+    return with_pull_schedule(spec, find_pulls(cluster, row.instance)) if row.instance else spec
 
 
 def list_done(cluster: ClusterState, application: Application) -> dict[str, str]:
     """Return the fingerprint of each chosen job that has succeeded on the data."""
-    instance = cluster.apps.instances.get(application.workloads[0].instance)
-    runs = (row for row in application.workloads if instance and row.workload_id in instance.done.values())
+    if (instance := cluster.apps.instances.get(application.workloads[0].instance)) is None:
+        return {}
+    safe = find_safe_target(cluster, instance).target
+    runs = (
+        row
+        for row in application.workloads
+        if row.workload_id in instance.done.values()
+        or returns_as_done(cluster, instance, safe, row.spec.own_name)
+    )
     return {run.spec.own_name: fingerprint_job(cluster.unseal(run)) for run in runs}
 
 

@@ -231,9 +231,7 @@ class Life:
 
     def start(self) -> None:
         # While others run, a service goes on with the update during which it was stopped.
-        is_good = self.is_surely(
-            lambda app: not any(one.endswith("bad") for one in _list_images(app.current))
-        )
+        is_good = self.is_surely(lambda app: not app.is_bad)
         start = Operation("start", ("start", "shop"), lambda app: [app.start()], self._list_jobs())
         self._perform(start._replace(succeeds=is_good or None))
 
@@ -258,6 +256,8 @@ class Life:
         place = ("--folder", "backups") if to_folder else (f"{next(self._numbers)}.tar",)
         backup = Backup(("shop", *place) if to_folder else place, [*self.states, *self._unfinished])
         is_made = self._perform(Operation("backup", ("backup", "shop", *place))) == 0
+        # A bad image that has opened its data and has not failed yet is in the backup, which says so.
+        is_made &= not (any(app.is_bad for app in backup.states) and "has not finished" in self.story[-1])
         if to_folder:
             self.in_folder = backup if is_made else None
         elif is_made:

@@ -54,6 +54,10 @@ class App(NamedTuple):
         return bool(self.current) and not self.stopped
 
     @property
+    def is_bad(self) -> bool:
+        return any(part.image.endswith("bad") for part in self.current.values())
+
+    @property
     def volumes(self) -> set[str]:
         return {part.volume for part in self.current.values() if part.volume}
 

@@ -14,9 +14,14 @@ from swarmlet.coordinator.control.deployments.differences import Difference, is_
 from swarmlet.coordinator.control.deployments.plans import Occasion
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import find_latest, list_members
-from swarmlet.coordinator.state.job_results import Outcome, find_done, list_awaited, locate_result
+from swarmlet.coordinator.state.job_results import (
+    Outcome,
+    find_done,
+    list_awaited,
+    locate_result,
+    returns_as_done,
+)
 from swarmlet.coordinator.state.names import is_over
-from swarmlet.coordinator.state.rendering import find_definition
 from swarmlet.model.deployment_view import KEEPS_VERSION, Change
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself
@@ -104,21 +109,19 @@ class _Decider:
         """Return the version of a job that has succeeded on the data, unless another one is to run."""
         if self._occasion.done is not None:
             return spec if spec.own_name in self._occasion.done else None
-        if run is None and self._returns_as_done(spec.own_name):
+        instance, target = self._instance, self._occasion.aim.target
+        if (
+            run is None
+            and instance
+            and target
+            and returns_as_done(self._cluster, instance, target, spec.own_name)
+        ):
             return spec
         if run is None or (spec.pod and run.stopping):
             return None
         if self._occasion.stored is not None:
             return self._cluster.whole_spec(run.workload_id) if run.spec.name == spec.name else spec
         return spec if is_same_work(self._cluster, run, spec) else None
-
-    def _returns_as_done(self, job: str) -> bool:
-        """Return whether a job comes back that had succeeded before an unfinished deployment pruned it."""
-        instance, target = self._instance, self._occasion.aim.target
-        if instance is None or target is None or job in instance.target.services:
-            return False
-        definition = find_definition(self._cluster, instance, job, target.services.get(job, 0))
-        return definition is not None and definition.has_succeeded
 
     def _why_needed(self, spec: WorkloadSpec) -> str:
         """Return why a job that has succeeded has to run again; empty if it does not."""
