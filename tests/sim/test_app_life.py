@@ -465,6 +465,17 @@ def back_up_while_a_bad_update_prunes_a_job(life: Life) -> None:
     life.restore(life.backups[0])
 
 
+@story
+def restore_a_volume_that_was_stored_under_a_service_without_it(life: Life) -> None:
+    life.add_service("db", "")
+    life.add_service("store", "data")
+    life.deploy()
+    life.back_up()
+    life.remove(with_volumes=True)
+    life.deploy()
+    life.restore(life.backups[0])
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:

@@ -7,7 +7,7 @@ another program: the newer image may have converted it. Automatic rollbacks, bac
 from __future__ import annotations
 
 import enum
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -55,17 +55,11 @@ class SafeTarget(NamedTuple):
 
 
 def find_safe_target(
-    cluster: ClusterState,
-    instance: Instance,
-    failed: WorkloadRecord | None = None,
-    starting: Collection[str] = (),
+    cluster: ClusterState, instance: Instance, failed: WorkloadRecord | None = None
 ) -> SafeTarget:
-    """Return the target without the deployment of a workload that has ``failed``, or unfinished ones.
-
-    While some services run, the stopped ones count only if they are among those ``starting``.
-    """
+    """Return the target without the deployment of a workload that has ``failed``, or unfinished ones."""
     members = {row.spec.own_name: row for row in list_members(cluster, instance.instance_id)}
-    undecided = _list_undecided(cluster, instance, [*members.values()], failed, starting)
+    undecided = _list_undecided(cluster, instance, [*members.values()], failed)
     if not undecided:
         return SafeTarget(instance.target)
     deployed = (row for row in undecided if row is failed or not is_restarting(instance, row))
@@ -125,7 +119,6 @@ def _list_undecided(
     instance: Instance,
     members: Sequence[WorkloadRecord],
     failed: WorkloadRecord | None,
-    starting: Collection[str],
 ) -> list[WorkloadRecord]:
     """Return the workloads whose deployments have failed or still can; the one that has comes first."""
     if failed:  # a later deployment builds on this one for as long as it is not through
@@ -136,7 +129,7 @@ def _list_undecided(
         ]
     # The update of a stopped service never ends, and must not hold up those that run.
     if not all(is_over(cluster, row) for row in members):
-        members = [row for row in members if not row.stopping or row.spec.own_name in starting]
+        members = [row for row in members if not row.stopping]
     awaited = {spec.name for spec in awaited_among([row.spec for row in members])}
 
     def is_undecided(row: WorkloadRecord) -> bool:

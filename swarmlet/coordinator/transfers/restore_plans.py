@@ -6,7 +6,6 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 
-from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.feasibility.filters import unmet
@@ -31,6 +30,7 @@ from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.names import few
 from swarmlet.model.pins import pin_of, without_pins
 from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.requests import DeployRequest
 from swarmlet.model.spec import Mode
 from swarmlet.model.volumes import Key, key_of, name_folder_volume, owners
 from swarmlet.model.warning_classes import Harmless, WarningText
@@ -44,15 +44,19 @@ def current_workload(cluster: ClusterState, spec: WorkloadSpec) -> WorkloadRecor
     return max(own, key=lambda row: row.created_ms, default=None)
 
 
-def owners_of(cluster: ClusterState, specs: Sequence[WorkloadSpec], trees: Iterable[str]) -> dict[str, Owner]:
-    """Return the replica that gets each tree.
+def owners_of(
+    cluster: ClusterState, backup: DeployRequest, specs: Sequence[WorkloadSpec], trees: Iterable[str]
+) -> dict[str, Owner]:
+    """Return the replica that gets each tree of a backup; ``specs`` are its workloads in this cluster.
 
     Raises:
         SwarmletError: ``SWL-608``: a tree belongs to none of the workloads.
     """
     by_name, found = {spec.own_name: spec for spec in specs}, {}
+    # A volume may be stored under the name of a service that does not mount it any more.
+    users = {(one.of, one.name): user.name for user in backup.workloads for one in user.volumes if one.of}
     for tree in trees:
-        _, name, place, _ = (*tree.split("/", 3), "", "", "")[:4]
+        _, name, place, volume = (*tree.split("/", 3), "", "", "")[:4]
         if name not in by_name or not (place.startswith(ON_NODE) or (place.isascii() and place.isdecimal())):
             raise invalid_request(
                 f"the volume {tree[:80]!r} belongs to no workload", "restore another backup"
@@ -60,7 +64,9 @@ def owners_of(cluster: ClusterState, specs: Sequence[WorkloadSpec], trees: Itera
         rank, row = int(place[:6]) if place.isdecimal() else 0, current_workload(cluster, by_name[name])
         is_numbered = row is not None and place.isdecimal() and rank < len(row.numbers)
         owner = owner_of(by_name[name], row.numbers[rank] if row and is_numbered else rank, place)
-        found[tree] = _narrow(owner, by_name[name], tree.rpartition("/")[2])
+        is_mounted = any(one.name == volume for one in by_name[name].volumes)
+        user = by_name[name if is_mounted else users.get((name, volume), name)]
+        found[tree] = _narrow(owner, user, volume)
     return found
 
 
@@ -69,7 +75,9 @@ def _narrow(owner: Owner, spec: WorkloadSpec, volume: str) -> Owner:
     for folder in spec.data_folders:
         if name_folder_volume(folder) == volume:
             return replace(owner, only=volume, folder=CopiedFolder(folder))
-    for mount in (one for one in spec.volumes if one.name == volume and one.of not in {UNSET, spec.name}):
+    for mount in (
+        one for one in spec.volumes if one.name == volume and (one.of or spec.name) != owner.workload
+    ):
         return Owner(*key_of(spec, owner.replica, mount)[:2], owner.tree, only=volume)
     return owner
 

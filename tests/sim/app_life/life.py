@@ -172,7 +172,9 @@ class Life:
             # Nobody can tell whether the pulled image of a stopped service is the one that it had.
             pulls_of = {frozenset(), app.stopped if app.pulls else frozenset()}
             back = [(app.fail_to_deploy(file, opened, new), opened) for opened in choices for new in pulls_of]
-            return [after for one, opened in back for after in (one, one.keep_renames(file, opened))]
+            ends = [after for one, opened in back for after in (one, one.keep_renames(file, opened))]
+            # What an unfinished deployment had pruned before a stop returns as it was.
+            return [*ends, *(one.start() for one in ends if len(self.states) > 1)]
 
         def unfinished(app: App) -> list[App]:  # the next one may replace its bad image in time
             return [app.set_pulls(pulls).deploy(file, prune=prune)]
@@ -227,7 +229,9 @@ class Life:
 
     def stop_service(self, name: str) -> None:
         self._end_deployments()
-        self._perform(Operation("stop", ("stop", f"shop/{name}"), lambda app: [app.stop([name])]))
+        is_last = any(app.running.keys() == {name} for app in self.states)  # of an app that has lost others
+        whole = lambda app: [app.stop([name]), *[app.stop()] * is_last]  # noqa: E731
+        self._perform(Operation("stop", ("stop", f"shop/{name}"), whole))
 
     def start(self) -> None:
         # While others run, a service goes on with the update during which it was stopped.
@@ -256,8 +260,11 @@ class Life:
         place = ("--folder", "backups") if to_folder else (f"{next(self._numbers)}.tar",)
         backup = Backup(("shop", *place) if to_folder else place, [*self.states, *self._unfinished])
         is_made = self._perform(Operation("backup", ("backup", "shop", *place))) == 0
-        # A bad image that has opened its data and has not failed yet is in the backup, which says so.
-        is_made &= not (any(app.is_bad for app in backup.states) and "has not finished" in self.story[-1])
+        # It has a bad image that has not failed yet, if that is of a new service or has opened its data.
+        bad = [app for app in backup.states if app.is_bad]
+        is_made &= not any(
+            app.services.keys() - app.previous or "not finished" in self.story[-1] for app in bad
+        )
         if to_folder:
             self.in_folder = backup if is_made else None
         elif is_made:

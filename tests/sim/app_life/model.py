@@ -69,13 +69,13 @@ class App(NamedTuple):
         return self if pulls is None else self._replace(pulls=pulls)
 
     def deploy(self, file: File, *, prune: bool) -> App:
-        """Deploy a good file. A part that has left it stays, unless a service has taken over its volume."""
-        taken = {part.volume for name, part in file.items() if part.volume and name not in JOBS}
+        """Deploy a good file. A part that has left it stays, unless a new service takes over its volume."""
+        taken = {part.volume for name, part in file.items() if name not in {*JOBS, *self.current}} - {""}
         left = {name: part for name, part in self.current.items() if name not in file and not prune}
         kept = {name: part for name, part in left.items() if name in JOBS or part.volume not in taken}
         current = {**kept, **file}
-        # Services no longer wait for a job that has left the file, which may be the only change.
-        unchanged = {} if JOBS[0] in kept else self.previous
+        # Services no longer wait for a job that has left the file, or share a volume with it.
+        unchanged = {} if kept.keys() & JOBS else self.previous
         previous = unchanged if current == self.current else self.current
         return self._replace(current=current, previous=previous, stopped=self.stopped.intersection(kept))
 
@@ -90,9 +90,10 @@ class App(NamedTuple):
             if name in opened and name in file and part.volume
             if name in pulled or part.image != file[name].image
         }
+        adds_job = any(job in file and job not in self.current for job in JOBS)  # it stays once it has begun
         return self._replace(
             current={**self.current, **kept},
-            previous={} if kept else self.previous,
+            previous={} if kept or adds_job else self.previous,
             stopped=self.stopped.difference(file),
         )
 

@@ -87,6 +87,13 @@ class ThreadedLoop(VirtualLoop):
         self.time = clock.boot
         self._clock_resolution = 1e-6  # after some days, a nanosecond is lost in rounding
 
+    async def _accept_connection2(self, factory, connection, extra, context=None, server=None, *rest) -> None:
+        """Close a connection whose server has just ended, as the death of its process would."""
+        if server.is_serving():
+            await super()._accept_connection2(factory, connection, extra, context, server, *rest)
+        else:
+            connection.close()
+
 
 class Command(threading.Thread):
     """Blocking code on a thread whose ``time.sleep``, ``time.monotonic`` and ``time.time`` are virtual."""

@@ -11,7 +11,6 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.records import DefinitionKey, Instance
@@ -114,7 +113,7 @@ def mount_stored(specs: Sequence[WorkloadSpec], volumes: Mapping[str, AppVolume]
     def mount(spec: WorkloadSpec, volume: Volume) -> Volume:
         users, name = volumes.get(volume.name) or AppVolume(frozenset())
         is_other = spec.own_name in users and name not in {"", volume.of or spec.name}
-        return replace(volume, of=UNSET if name == spec.name else name) if is_other else volume
+        return replace(volume, of=name) if is_other else volume
 
     return [replace(spec, volumes=tuple(mount(spec, one) for one in spec.volumes)) for spec in specs]
 

@@ -10,15 +10,16 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.definitions import find_pull_schedule, is_same_definition
 from swarmlet.coordinator.apps.records import Aim, Instance, Purpose
-from swarmlet.coordinator.apps.targets import compare, overlay
+from swarmlet.coordinator.apps.targets import compare, find_definition_of, overlay
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import sources
 from swarmlet.coordinator.control.deployments.differences import Difference, list_ending
 from swarmlet.coordinator.control.deployments.plans import Plan
 from swarmlet.coordinator.scheduling.updates.update_window import wait_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.rendering import render_service
-from swarmlet.coordinator.state.safe_target import Staying, find_safe_target
+from swarmlet.coordinator.state.safe_target import Staying, find_safe_target, is_unfinished
 from swarmlet.coordinator.state.stored_specs import Sealer
 from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Steer
 from swarmlet.model.causes import CauseKind, cause_of
@@ -92,9 +93,13 @@ def with_unproven(cluster: ClusterState, instance: Instance, aim: Aim, starting:
     """
     if aim.purpose is not Purpose.DEPLOY:
         return aim
-    safe = find_safe_target(cluster, instance, starting=starting)
+    safe = find_safe_target(cluster, instance)
     # Whether a new image has to stay with its data is decided if this deployment fails.
     good = {name: one for name, one in safe.good.items() if safe.staying.get(name) not in _DECIDED}
+    for row in list_members(cluster, instance.instance_id):
+        is_resumed = row.stopping and row.spec.own_name in starting and is_unfinished(row)
+        if is_resumed and (worked := find_definition_of(instance, row, row.rollout.good)):
+            good.setdefault(row.spec.own_name, worked)
     return replace(aim, unproven=compare(instance.target, overlay(instance.target, good)))
 
 

@@ -65,7 +65,8 @@ class Restore(NamedTuple):
         cluster, request = context.services.cluster, replace(request, deployment=deployment)
         if not specs:
             raise invalid_request("the backup contains no workload", "restore another backup")
-        owners = restore_plans.with_consent(restore_plans.owners_of(cluster, specs, request.trees), request)
+        owners = restore_plans.owners_of(cluster, deployment, specs, request.trees)
+        owners = restore_plans.with_consent(owners, request)
         claim(Claim.of_specs(cluster.apps, specs))
         if not request.replace:
             restore_plans.refuse_present(cluster, pool_of(cluster), specs, owners, only=request.only)

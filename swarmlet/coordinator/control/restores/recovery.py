@@ -284,7 +284,8 @@ class _Recovery:
         if summary.manifest.name != app.application.name:
             raise invalid_request(f"{summary.file} is a backup of another app", "choose another backup")
         specs = deploy.name_specs(cluster, described.deployment)
-        owners = restore_plans.owners_of(cluster, specs, (tree.name for tree in described.volumes))
+        trees = (tree.name for tree in described.volumes)
+        owners = restore_plans.owners_of(cluster, described.deployment, specs, trees)
         return Contents(summary, specs, restore_plans.list_keys(owners))
 
     def _refuse_newer_data(self, app: AppOnNode) -> None:
