@@ -476,6 +476,24 @@ def restore_a_volume_that_was_stored_under_a_service_without_it(life: Life) -> N
     life.restore(life.backups[0])
 
 
+@story
+def deploy_one_service_of_a_stopped_app_whose_data_has_moved(life: Life) -> None:
+    life.move()
+    life.stop()
+    del life.file["db"]
+    life.deploy()
+    life.start()
+
+
+@story
+def pull_the_migration_that_is_done_while_another_one_waits(life: Life) -> None:
+    add_migration(life)
+    life.change_image("db")
+    life.mishap = Mishap("overlap", 1)
+    life.deploy_bad("migrate")
+    life.deploy(pulls=True)
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:

@@ -20,7 +20,7 @@ from swarmlet.coordinator.scheduling.candidates import Candidates, Pick
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.instances import list_unstopped
+from swarmlet.coordinator.state.instances import list_members, list_unstopped
 from swarmlet.coordinator.state.lost_volumes import loss_of, why_lost
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.membership import PAST, Availability, NodeState
@@ -65,8 +65,8 @@ class Applications:
         if not workload.spec.together:
             return None
         if instance not in self._chosen:
-            members = members_of(self._cluster, instance)
-            self._chosen[instance] = current_seat(self._cluster, app, members) or self._best(app, members)
+            seat = find_seat(self._cluster, app, instance)
+            self._chosen[instance] = seat or self._best(app, members_of(self._cluster, instance))
         return self._chosen[instance]
 
     def elsewhere(self, workload: WorkloadRecord) -> AppPlacement | None:
@@ -106,6 +106,15 @@ def runs_on(app: str) -> str:
 def members_of(cluster: ClusterState, instance_id: InstanceId) -> list[WorkloadRecord]:
     """Return the workloads of an instance that run together, without earlier runs of its tasks."""
     return [row for row in list_unstopped(cluster, instance_id) if row.spec.together]
+
+
+def find_seat(cluster: ClusterState, app: str, instance_id: InstanceId) -> AppPlacement | None:
+    """Return the node of an instance: where it runs, else where its stopped services have their data."""
+    if seat := current_seat(cluster, app, members_of(cluster, instance_id)):
+        return seat
+    stopped = [row for row in list_members(cluster, instance_id) if row.stopping and row.spec.together]
+    seat = current_seat(cluster, app, stopped) if homes_of(cluster, stopped) else None
+    return seat if seat and _may_stay(seat.node) else None
 
 
 def current_seat(cluster: ClusterState, app: str, members: Collection[WorkloadRecord]) -> AppPlacement | None:

@@ -21,7 +21,7 @@ from swarmlet.coordinator.scheduling.colocation import (
     Best,
     best_node,
     best_place,
-    current_seat,
+    find_seat,
     members_of,
     runs_on,
 )
@@ -241,7 +241,7 @@ def seat_for(
         return None
     wanted = [(spec, spec.replicas) for spec in together]
     names = few([spec.own_name for spec in together], 5)
-    if seat := current_seat(cluster, app, members_of(cluster, cluster.apps.find_instance(app))):
+    if seat := find_seat(cluster, app, cluster.apps.find_instance(app)):
         refusal = seat.never_fits(cluster, wanted)
         if refusal is not None:
             raise error(

@@ -47,7 +47,9 @@ def errands_of(
         for image in all_images(spec):
             if (pull and may_pull(image)) or pull_rules.is_stale(image, now_ms):
                 instance = cluster.apps.instances.get(cluster.apps.find_instance(spec.app))
-                yield errand_for(cluster, image, row or find_done(cluster, instance, spec.own_name), seat)
+                done = find_done(cluster, instance, spec.own_name)  # a later run may have had another image
+                is_as_done = done is not None and done.spec.image == spec.image
+                yield errand_for(cluster, image, done if is_as_done else row or done, seat)
             elif change in NEW and spec.together and seat is not None:
                 yield PullTask(image, {seat.node_uid: ""})
             elif change in NEW and spec.proxy:

@@ -172,6 +172,9 @@ def outcome_of(
     Identities decide whether an image is new: a digest also changes with the images for other processors.
     """
     spec = errand.spec
+    # A node that has not said what it had cannot tell whether the image is new.
+    silent = {uid: one for uid, one in earlier.items() if one.failure and one.failure.code == _NOT_ASKED}
+    answers = {**answers, **silent}
     failures = [
         Outcome(errand, None, (), one.failure, one.may_pass) for one in answers.values() if one.failure
     ]

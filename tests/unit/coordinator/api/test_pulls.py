@@ -212,6 +212,7 @@ def test_an_image_is_new_by_what_engines_have_and_its_digest_is_the_one_for_all_
     assert new is not None
     assert (same.digest, same.is_new, new.is_new) == (THREE, False, True)
     assert outcome_of(errand, {}, {"old": old}).is_unasked
+    assert outcome_of(errand, {"pi": old}, {"pi": answers["pi"]}).is_unasked
 
 
 @pytest.mark.parametrize(
