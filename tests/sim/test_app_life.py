@@ -517,6 +517,18 @@ def test_an_app_leaves_alone_the_data_that_another_workload_has_under_its_old_na
         assert found == {"data": ("b", True), "scratch": ("a", False)}
 
 
+def test_a_move_leaves_the_volume_of_a_workload_that_has_the_name_of_a_pruned_service() -> None:
+    with begin_life() as life:
+        life.deploy()
+        del life.file["web"]
+        life.deploy(prune=True)
+        on_a = ("--volume", "scratch:/scratch", "--constraint", "name==a")
+        life.world.run_well("run", "--name", "web", "--restart", "always", *on_a, "stranger:0")
+        life.move()
+        volumes = json.loads(life.world.run_well("volume", "ls", "-q", "-o", "json"))["items"]
+        assert sorted((one["name"], one["node"]) for one in volumes) == [("data", "b"), ("scratch", "a")]
+
+
 def test_a_new_backup_schedule_stays_if_the_deployment_of_a_stopped_app_fails() -> None:
     with begin_life() as life:
         life.deploy()

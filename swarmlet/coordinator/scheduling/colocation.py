@@ -20,8 +20,9 @@ from swarmlet.coordinator.scheduling.candidates import Candidates, Pick
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.volume_affinity import home_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.instances import list_members, list_unstopped
+from swarmlet.coordinator.state.instances import list_latest, list_unstopped
 from swarmlet.coordinator.state.lost_volumes import loss_of, why_lost
+from swarmlet.coordinator.state.names import has_foreign_data
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.records import InstanceId, NodeRecord, WorkloadRecord
@@ -108,11 +109,17 @@ def members_of(cluster: ClusterState, instance_id: InstanceId) -> list[WorkloadR
     return [row for row in list_unstopped(cluster, instance_id) if row.spec.together]
 
 
+def list_resting(cluster: ClusterState, instance_id: InstanceId) -> list[WorkloadRecord]:
+    """Return the stopped workloads that ran together, unless others now have data under their names."""
+    rows = (row for row in list_latest(cluster, instance_id) if row.stopping and row.spec.together)
+    return [row for row in rows if not has_foreign_data(cluster, row.spec.name, row.spec.app)]
+
+
 def find_seat(cluster: ClusterState, app: str, instance_id: InstanceId) -> AppPlacement | None:
     """Return the node of an instance: where it runs, else where its stopped services have their data."""
     if seat := current_seat(cluster, app, members_of(cluster, instance_id)):
         return seat
-    stopped = [row for row in list_members(cluster, instance_id) if row.stopping and row.spec.together]
+    stopped = [row for row in list_resting(cluster, instance_id) if not row.rollout.dropped]
     seat = current_seat(cluster, app, stopped) if homes_of(cluster, stopped) else None
     return seat if seat and _may_stay(seat.node) else None
 

@@ -9,11 +9,10 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.feasibility.filters import unmet
 from swarmlet.coordinator.scheduling.candidates import Candidates
-from swarmlet.coordinator.scheduling.colocation import members_of, total_of
+from swarmlet.coordinator.scheduling.colocation import list_resting, members_of, total_of
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.scheduling.shared_volumes import Member, groups_of, rows_of, why_split
 from swarmlet.coordinator.state.cluster_state import ClusterState
-from swarmlet.coordinator.state.instances import list_latest
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.outdated_agents import why_outdated
 from swarmlet.coordinator.state.volume_locations import volumes_of
@@ -82,8 +81,7 @@ def _list_resting(
     cluster: ClusterState, instance_id: InstanceId, source: NodeRecord
 ) -> tuple[tuple[str, int], ...]:
     """Return the stopped replicas of an app whose newest data is on its node; they may run with it again."""
-    rows = (row for row in list_latest(cluster, instance_id) if row.stopping and row.spec.together)
-    names = {row.spec.name for row in rows if row.spec.mode is not Mode.DAEMON}
+    names = {row.spec.name for row in list_resting(cluster, instance_id) if row.spec.mode is not Mode.DAEMON}
     stored = {volume.key[:2] for volume in volumes_of(source) if volume.workload in names}
     return tuple(sorted(one for one in stored if home_for(cluster, [one]) is source))
 
