@@ -426,6 +426,10 @@ class Life:
             self._keep_states(
                 Promise.DATA, has_data, lambda app: has_data if app.current else any(app.data.values())
             )
+        stores = (node.engine.store.folder for node in self.world.nodes.values())
+        foreign = [path.name.partition(".")[0] for store in stores for path in store.glob("*.scratch*")]
+        if len(foreign) != len({*foreign}):
+            raise self._break(Promise.DATA, f"the volume of another workload was copied: {foreign}")
         if self._wrong_jobs:
             raise self._break(Promise.JOBS, self._wrong_jobs[0])
         self._compare_settings(running)
