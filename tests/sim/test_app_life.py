@@ -494,6 +494,24 @@ def pull_the_migration_that_is_done_while_another_one_waits(life: Life) -> None:
     life.deploy(pulls=True)
 
 
+@story
+def roll_back_to_a_volume_after_the_app_has_left_its_node(life: Life) -> None:
+    del life.file["db"]
+    life.deploy(prune=True)
+    life.cut_power()
+    life.roll_back()
+
+
+@story
+def restore_one_volume_whose_service_has_another_job_now(life: Life) -> None:
+    life.back_up()
+    life.remove(with_volumes=True)
+    life.rename("db", "store")
+    life.rename("web", "db")
+    life.deploy()
+    life.restore_data(life.backups[0])
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:

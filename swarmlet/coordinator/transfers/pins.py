@@ -33,7 +33,8 @@ def new_pins(
     A workload goes with the restored volumes that it needs. Any other one only leaves a node that is gone.
     """
     nodes: dict[str, NodeRecord | None] = {}
-    for key in sorted({(owner.workload, owner.replica) for owner in restored}):
+    in_use = {name for spec in specs for name in (spec.name, *(one.of for one in spec.volumes))}
+    for key in sorted({(owner.workload, owner.replica) for owner in restored if owner.workload in in_use}):
         group = group_of(specs, key)
         home = (
             wanted

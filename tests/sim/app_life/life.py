@@ -207,12 +207,9 @@ class Life:
                 self.states = [app._replace(data={**app.data, name: ()}) for app in self.states]
 
     def roll_back(self) -> None:
-        # One may have the name under which a pruned service had its volume.
-        succeeds = (
-            None
-            if self.strangers and any(app.volumes != app.roll_back().volumes for app in self.states)
-            else True
-        )
+        # A stranger may have the name of a pruned volume, and an app without data may have left its node.
+        changing = [app for app in self.states if app.volumes != app.roll_back().volumes]
+        succeeds = None if any(self.strangers or not app.volumes for app in changing) else True
         overlaps, words = not self.is_calm, ("rollback", "shop")
         self._perform(Operation("rollback", words, lambda app: [app.roll_back()], succeeds=succeeds))
         if overlaps:  # a second rollback may return to a bad deployment that this one has ended

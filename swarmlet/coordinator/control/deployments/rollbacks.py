@@ -16,12 +16,13 @@ from swarmlet.coordinator.control.deployments import domain_claims, host_names, 
 from swarmlet.coordinator.control.deployments.deploy import TRIES
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.control.deployments.host_changes import refuse_going_back
+from swarmlet.coordinator.control.deployments.volume_users import refuse_split
 from swarmlet.coordinator.control.workloads.kept_versions import make_runnable
 from swarmlet.coordinator.scheduling.updates.rollout import go_back
 from swarmlet.coordinator.scheduling.updates.way_back import WayBack
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import find_latest, list_members, list_unstopped
-from swarmlet.coordinator.state.names import is_over, shown_name
+from swarmlet.coordinator.state.names import is_over, is_taken, shown_name
 from swarmlet.coordinator.state.rendering import find_definition, render, render_service
 from swarmlet.coordinator.state.safe_target import find_safe_target, is_restarting
 from swarmlet.coordinator.store.results import LostRaceError, Result
@@ -173,6 +174,9 @@ async def _go_to(
         for name, one in specs.items()
     }
     _refuse_taken(context, specs, way.stopped)
+    refuse_split(
+        cluster, [spec for spec in specs.values() if not is_taken(cluster.whole, spec.name, spec.app)]
+    )
     steps = [(row, go_back(row, now_ms)) for row in restarting]
     way.bring(
         specs,

@@ -82,8 +82,7 @@ class Restore(NamedTuple):
         context, request, specs, owners, *_ = self
         cluster, wanted, deployment = context.services.cluster, self._wanted, request.deployment
         if request.only and (rows := self.rows):  # their versions stay
-            running = {row.spec.name: row.spec for row in rows}
-            specs = [running.get(spec.name, spec) for spec in specs]
+            specs = [*{spec.name: spec for spec in (*specs, *(row.spec for row in rows))}.values()]
             nodes = pins.new_pins(cluster, pool_of(cluster), specs, owners.values(), wanted)
             changed = stored_request(cluster, application_of(cluster, rows[0]).workloads, nodes.keys())
             deployment = replace(changed, dry_run=deployment.dry_run)
