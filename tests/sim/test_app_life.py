@@ -512,6 +512,15 @@ def restore_one_volume_whose_service_has_another_job_now(life: Life) -> None:
     life.restore_data(life.backups[0])
 
 
+@story
+def lose_power_three_times_soon_after_a_deployment(life: Life) -> None:
+    life.change_image("db")
+    life.add_service("cache", "")
+    life.deploy()
+    for _ in range(3):
+        life.cut_power()
+
+
 @pytest.mark.parametrize("tell", STORIES, ids=lambda tell: tell.__name__)
 def test_a_story_keeps_every_promise(tell) -> None:
     with begin_life() as life:

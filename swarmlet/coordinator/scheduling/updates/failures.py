@@ -19,7 +19,7 @@ from swarmlet.errors import Code
 from swarmlet.model.causes import CRASHES, Cause, CauseKind, Why, cause_of, without_retry
 from swarmlet.model.node_conditions import NODE_FAULTS
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
-from swarmlet.model.rollout import read_set
+from swarmlet.model.rollout import Phase, read_set
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 
@@ -193,6 +193,8 @@ def _fault(workload: WorkloadRecord, copy: Copy, observed: Now) -> Why | None:
     record = copy.record
     if record is None or record.stop:
         return None
+    if workload.rollout.phase is Phase.SETTLED and cause_of(record).kind == CauseKind.INTERRUPTED:
+        return None  # a power cut says nothing against a version that has worked
     if record.state is not AssignmentState.FAILED:
         if not _is_its_own_doing(workload, copy, record, observed):
             return None
