@@ -233,7 +233,7 @@ class Life:
     def start(self) -> None:
         # While others run, a service goes on with the update during which it was stopped.
         is_good = self.is_surely(lambda app: not app.is_bad)
-        start = Operation("start", ("start", "shop"), lambda app: [app.start()], self._list_jobs())
+        start = Operation("start", ("start", "shop"), lambda app: [app.start().undo_bad()], self._list_jobs())
         self._perform(start._replace(succeeds=is_good or None))
 
     def remove(self, *, with_volumes: bool) -> None:
@@ -281,7 +281,8 @@ class Life:
 
         self._left_jobs |= self._list_absent_jobs(backup.states)
         words = ("restore", *backup.words, "--replace", "--only", "data")
-        self._perform(Operation("restore --only", words, whole, self._list_jobs(), may_migrate=True))
+        jobs = self._list_jobs() | _list_images(self.file)  # a failed deployment may have added one
+        self._perform(Operation("restore --only", words, whole, jobs, may_migrate=True))
 
     def recover(self) -> None:
         """Lose the app's node, recover from the folder, and let the node return."""

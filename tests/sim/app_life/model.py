@@ -116,6 +116,12 @@ class App(NamedTuple):
     def start(self) -> App:
         return self._replace(stopped=frozenset())
 
+    def undo_bad(self) -> App:
+        """Give only the parts with bad images their previous ones."""
+        back = {name: old for name, old in self.previous.items() if name in self.current}
+        back = {name: old for name, old in back.items() if self.current[name].image.endswith("bad")}
+        return self._replace(current={**self.current, **back}, previous={}) if back else self
+
     def remove(self, *, with_volumes: bool) -> App:
         return App(data={} if with_volumes else self.data)
 
