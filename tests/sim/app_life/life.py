@@ -166,7 +166,7 @@ class Life:
         others, is_sure = [other for other in file if other != name], self.is_calm and not self.mishap
 
         def whole(app: App) -> list[App]:
-            app = app.set_pulls(pulls)  # no rollback takes them back
+            app = app.set_pulls(pulls).undo_bad()  # no rollback takes the pulls back
             started = {one.service for one in self._programs[began:] if one.image in _list_images(file)}
             choices = [started - {name}] if is_sure else _list_subsets(others)
             # Nobody can tell whether the pulled image of a stopped service is the one that it had.
