@@ -85,9 +85,9 @@ class App(NamedTuple):
         An image is new if it has another tag, or its service is among the ``pulled`` ones.
         """
         kept = {
-            name: part._replace(image=file[name].image, port=None)
+            name: file[name]._replace(port=None)
             for name, part in self.services.items()
-            if name in opened and name in file and part.volume and file[name].volume
+            if name in opened and name in file and file[name].volume
             if name in pulled or part.image != file[name].image
         }
         adds_job = any(job in file and job not in self.current for job in JOBS)  # it stays once it has begun
