@@ -425,7 +425,9 @@ def _python(commands: argparse._SubParsersAction[Parser]) -> None:
 
 
 def _updates(commands: argparse._SubParsersAction[Parser]) -> None:
-    group = add_group(commands, "update", "show, pause, resume or roll back the update of a workload")
+    group = add_group(
+        commands, "update", "show, pause, resume or roll back the update of a workload or a fleet"
+    )
     _admin(
         group,
         "status",
@@ -439,6 +441,8 @@ def _updates(commands: argparse._SubParsersAction[Parser]) -> None:
         ("revert", "roll back to the previous version, or to an earlier one"),
     ):
         _admin(group, action, "admin.workloads.scale.add_steer", text, action=action)
+    _admin(group, "pin", "admin.fleets.add_pin", "keep one device of a fleet at a revision")
+    _admin(group, "unpin", "admin.fleets.add_unpin", "let a pinned device follow its fleet again")
 
 
 def _nodes(commands: argparse._SubParsersAction[Parser]) -> None:
@@ -475,6 +479,7 @@ def _nodes(commands: argparse._SubParsersAction[Parser]) -> None:
     _admin(group, "update", "admin.node_update.add_update", "update the agents on nodes, a few at a time")
     _admin(group, "rename", "admin.nodes.add_rename", "rename a node")
     _admin(group, "label", "admin.nodes.add_label", "set and remove labels")
+    _admin(group, "set", "admin.fleets.add_set", "set the variables that fleets fill in on a node")
     for name, wanted, text in (
         ("cordon", "cordoned", "stop placing new workloads on a node"),
         ("drain", "draining", "move a node's workloads to other nodes"),

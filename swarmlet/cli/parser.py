@@ -420,6 +420,11 @@ def add_app(parser: Parser, does: str) -> None:
     )
 
 
+def add_node(parser: Parser, text: str = "use the replica on this node, or this device of a fleet") -> None:
+    """Add ``--node``."""
+    parser.add_argument("--node", metavar="NODE", help=text)
+
+
 def add_common(parser: argparse.ArgumentParser) -> None:
     """Add the options every command has."""
     parser.add_argument(

@@ -11,17 +11,21 @@ from swarmlet.model.names import few, to_node_name
 from swarmlet.model.views import WorkloadView
 
 
-def members(apps: Iterable[str], api: Api, *, ended: bool = False) -> list[WorkloadView]:
-    """Return the workloads of applications; those that have ``ended`` only if asked for.
+def members(
+    apps: Iterable[str], api: Api, *, ended: bool = False, node: str | None = None
+) -> list[WorkloadView]:
+    """Return the workloads of applications, or those on a node; those that have ``ended`` if asked for.
 
     Raises:
         SwarmletError: ``SWL-400``: an application has no such workload.
     """
     found: dict[str, WorkloadView] = {}
     for app in apps:
-        items = api.workloads.list(ended=ended).items
+        items = api.workloads.list(ended=ended, node=node).items
         names = {app, to_node_name(app)}  # a folder has names such as node_exporter
         own = {item.workload_id: item for item in items if item.spec.app and item.spec.app in names}
+        if not own and node:
+            raise usage_error(f"no app {app[:63]!r} runs on {node}", f"stratoswarm ps --node {node}")
         if not own:
             others = sorted({item.spec.app for item in items if item.spec.app})
             running = (

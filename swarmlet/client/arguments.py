@@ -111,7 +111,7 @@ _RULES: Final[dict[str, _Rule]] = {
 _OPTIONS: Final = (
     "prune", "without", "namespace", "together", "spread", "pull", "every", "timezone", "environment",
     "in_place", "overwrite", "privileged", "build", "use_shared", "no_copy", "no_adopt", "no_backup",
-    "project_name",
+    "project_name", "canary",
 )  # fmt: skip
 
 

@@ -99,6 +99,7 @@ class DeployKeywords(TypedDict, total=False):
     """The options of ``stratoswarm deploy`` that the library takes."""
 
     build: bool
+    canary: Sequence[str]
     environment: Mapping[str, str] | None
     every: str | None
     in_place: bool

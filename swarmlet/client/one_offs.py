@@ -17,6 +17,7 @@ from swarmlet.client.polling import wait_until
 from swarmlet.client.reporter import Reporter
 from swarmlet.errors import Code, SwarmletError, error, usage_error
 from swarmlet.model.causes import CauseKind, cause_of
+from swarmlet.model.fleets import AT_NODE
 from swarmlet.model.in_place import sources_of
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.requests import OneOffRequest
@@ -69,6 +70,8 @@ def _until_created(api: Api, item: WorkloadView, reporter: Reporter) -> Workload
 def _deployed(api: Api, ref: str, reporter: Reporter, *, no_deps: bool) -> str:
     """Return the name of a service; first deploy the Compose file of this folder if that has not started."""
     item = _found(api, ref)
+    if item is not None and (item.is_fleet or AT_NODE in ref):
+        return ref
     if item is not None and item.wanted and item.state is not WorkloadState.STOPPED:
         return item.workload_id
     app, _, name = ref.rpartition("/")

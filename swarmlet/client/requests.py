@@ -17,6 +17,7 @@ from swarmlet.model.backups import (
 from swarmlet.model.container_setup import EngineVolume, Hook, JoinedNetwork
 from swarmlet.model.coordinator_updates import ProgramRequest
 from swarmlet.model.coordinators import EnterRequest, LeadRequest, VoteRequest
+from swarmlet.model.fleets import FleetSettings, FleetUpdate, PinRequest, VariablesRequest
 from swarmlet.model.membership import Availability
 from swarmlet.model.network_spec import Domain, PodNetwork, Proxy, Service, ServicePort, Upstream
 from swarmlet.model.node_updates import NodeUpdateRequest
@@ -129,6 +130,8 @@ __all__ = [
     "File",
     "FilesRequest",
     "Finding",
+    "FleetSettings",
+    "FleetUpdate",
     "Folder",
     "FolderCopy",
     "FolderRestoreRequest",
@@ -168,6 +171,7 @@ __all__ = [
     "PackagesRequest",
     "PairingRequest",
     "PastedFile",
+    "PinRequest",
     "Placing",
     "PodNetwork",
     "Port",
@@ -206,6 +210,7 @@ __all__ = [
     "UpdateRequest",
     "Upstream",
     "UserRequest",
+    "VariablesRequest",
     "Volume",
     "VoteRequest",
 ]  # fmt: skip

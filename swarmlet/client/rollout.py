@@ -57,6 +57,9 @@ def until_settled(
         SwarmletError: ``SWL-515`` the version failed, ``SWL-516`` another user changed the workload,
             ``SWL-500`` no node fits, ``SWL-588`` the update waits, ``SWL-511`` after ``limit_s``.
     """
+    if item.is_fleet:
+        _follow_fleet(api, item.spec.app, reporter, limit_s)
+        return api.workloads.get(item.workload_id)
     settled = item.update is None or item.update.phase is Phase.SETTLED
     change = Change.SCALE if settled else Change.UPDATE
     expected = ChangeView(name=item.name, change=change, workload_id=item.workload_id, version=item.version)
@@ -81,10 +84,12 @@ def follow(
     A version that ``is_deployed`` is watched for longer if it may soon die: the cluster would take it back.
 
     Raises:
-        SwarmletError: The coordinator's refusal.
+        SwarmletError: The coordinator's refusal, or the failure of a fleet, which is followed last.
     """
-    failed = list[Ended]()
-    for result in _follow_each(api, changes, reporter, limit_s, is_deployed=is_deployed):
+    failed, changes = list[Ended](), [*changes]
+    for result in _follow_each(
+        api, [one for one in changes if not one.fleet], reporter, limit_s, is_deployed=is_deployed
+    ):
         if result.failure is None:
             yield result
         else:
@@ -93,6 +98,14 @@ def follow(
         from swarmlet.client.failure_report import report_failures  # noqa: PLC0415 - rarely needed
 
         yield from report_failures(api, failed)
+    for app in dict.fromkeys(one.fleet for one in changes if one.fleet):
+        _follow_fleet(api, app, reporter, limit_s)
+
+
+def _follow_fleet(api: Api, app: str, reporter: Reporter, limit_s: float | None) -> None:
+    from swarmlet.client import fleets  # noqa: PLC0415 - for fleets alone
+
+    fleets.follow(api, app, reporter, limit_s)
 
 
 def _follow_each(

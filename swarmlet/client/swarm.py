@@ -20,10 +20,12 @@ from swarmlet.client.transport import riding
 from swarmlet.client.workload import Workload
 from swarmlet.errors import usage_error
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.fleets import NodeValuesView, VariablesRequest
 from swarmlet.model.views import EventView, NodeView
 
 if TYPE_CHECKING:
     from swarmlet.client.deploy.plan import Plan
+    from swarmlet.client.fleet import Fleet
     from swarmlet.model.backups import RecoveryView
 
 #: The fields that say how long a workload lives; without any it runs once, to its end.
@@ -88,6 +90,22 @@ class Swarm(Functions):
             NotFoundError: There is none.
         """
         return Workload(self.api, self.api.workloads.get(name))
+
+    @checked
+    def fleet(self, name: str) -> Fleet:
+        """Return the app with a name that runs on each of many devices.
+
+        Raises:
+            NotFoundError: There is none.
+        """
+        from swarmlet.client.fleet import Fleet  # noqa: PLC0415 - for fleets alone
+
+        return Fleet(self.api, name)
+
+    @checked
+    def set_variables(self, node: str, variables: Mapping[str, str | None]) -> NodeValuesView:
+        """Set the variables that fleets fill in on a node; ``None`` removes one."""
+        return self.api.fleets.set_variables(node, VariablesRequest(variables={**variables}))
 
     @checked
     def run(

@@ -114,7 +114,7 @@ def until_over(
 
 def is_over(item: WorkloadView) -> bool:
     """Return whether a workload ended, or only nodes that are away have not reported its end."""
-    all_ended = all(replica.state in TERMINAL for replica in item.assignments)
+    all_ended = not item.is_fleet and all(replica.state in TERMINAL for replica in item.assignments)
     return item.state in FINISHED or (item.state is WorkloadState.STOPPING and all_ended)
 
 

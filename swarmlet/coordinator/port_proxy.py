@@ -147,7 +147,7 @@ class PortProxy:
 
     def begin(self) -> None:
         """Serve the ports that were published before the start."""
-        for workload_id in self._cluster.workloads:
+        for workload_id in self._cluster.listed:
             self._update_ports(workload_id, take=True)
 
     def changed(self, _command: AnyCommand, result: Result) -> None:
@@ -347,6 +347,8 @@ class PortProxy:
 
     def _update_ports(self, workload_id: str, *, take: bool) -> None:
         workload = self._cluster.workloads.get(workload_id)
+        if workload and workload.fleet_role:  # its ports open on each device
+            return
         published = {} if workload is None or workload.stopping else dict(published_by(workload, self._bind))
         old_ports = [
             port

@@ -87,6 +87,14 @@ async def _copy_offsite(services: Services) -> None:
     await loop.run(services)
 
 
+async def _run_fleets(services: Services) -> None:
+    """Run the devices of fleets until cancelled; the code is imported with the first fleet."""
+    await services.until(lambda: services.cluster.keeps_apps and bool(services.cluster.apps.fleets))
+    from swarmlet.coordinator.control.fleets import loop  # noqa: PLC0415 - see above
+
+    await loop.run(services)
+
+
 async def _serve_dashboard(relay: ServiceRelay, services: Services) -> None:
     """Serve the dashboard at its domain until cancelled; the code is imported once it has one."""
     await services.until(lambda: bool(services.cluster.dashboard))
@@ -149,6 +157,7 @@ class Coordinator:
             Part(operate=lambda _: wiring.node_updates.run(), notes=wiring.node_updates.notes),
             Part(operate=app_adoption.run),
             Part(operate=operations.resume_all),
+            Part(operate=_run_fleets),
             Part(operate=leased.run),
             Part(operate=proxy_start.run),
             Part(operate=partial(_serve_dashboard, wiring.relay)),
@@ -377,7 +386,7 @@ class Coordinator:
             *spread_notes(cluster),
             *pin_notes(cluster),
         ]
-        if any(row.spec.pod and not row.stopping for row in cluster.workloads.values()):
+        if any(row.spec.pod and not row.stopping for row in cluster.listed.values()):
             from swarmlet.coordinator.kube import empty_services, open_ingresses  # noqa: PLC0415 - only for pods
 
             notes += await empty_services.notes(self._services())

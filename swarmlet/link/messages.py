@@ -17,6 +17,7 @@ from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.profile import Profile
 from swarmlet.model.restores import Restore
+from swarmlet.model.switches import Fallback, Switch
 from swarmlet.model.updates import UpdateStatus
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Assignment, Observation
@@ -199,7 +200,8 @@ class Hello(Message, frozen=True, tag="hello"):
     ``protocol`` is the agent's protocol number. ``observed`` lists the last observation of every assignment
     in the node's journal, ``facts`` what holds for the node (``model/agent_facts.py``), and ``volumes`` its
     volumes. ``updates`` says whether the agent takes updates from the cluster. ``connections`` is the most
-    streams to ports that it takes, and ``low_data`` its wish for that mode.
+    streams to ports that it takes, and ``low_data`` its wish for that mode. ``fallbacks`` are the switches
+    that it has taken back. ``zone`` names its time zone if that is known, and ``offset_s`` is that from UTC.
     """
 
     protocol: int
@@ -215,6 +217,9 @@ class Hello(Message, frozen=True, tag="hello"):
     updates: UpdateStatus | None = None
     connections: int = 0
     low_data: str | msgspec.UnsetType = msgspec.UNSET
+    fallbacks: tuple[Fallback, ...] | msgspec.UnsetType = msgspec.UNSET
+    zone: str | msgspec.UnsetType = msgspec.UNSET
+    offset_s: int | msgspec.UnsetType = msgspec.UNSET
 
 
 class Observed(Message, frozen=True, tag="observed"):
@@ -222,8 +227,8 @@ class Observed(Message, frozen=True, tag="observed"):
 
     ``ailments`` lists the device's ailments (``model/node_conditions.py``) whenever they change, ``devices``
     the devices that it lends to workloads, ``volumes`` its volumes, ``engine`` its container engine,
-    ``cloud`` the facts of its provider, ``low_data`` its wish for that mode; one that is missing has not
-    changed.
+    ``cloud`` the facts of its provider, ``low_data`` its wish for that mode, ``fallbacks`` as in the hello;
+    one that is missing has not changed.
     """
 
     observations: tuple[Observation, ...]
@@ -233,6 +238,7 @@ class Observed(Message, frozen=True, tag="observed"):
     engine: EngineReport | msgspec.UnsetType = msgspec.UNSET
     cloud: Cloud | msgspec.UnsetType = msgspec.UNSET
     low_data: str | msgspec.UnsetType = msgspec.UNSET
+    fallbacks: tuple[Fallback, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class RenewRequest(Message, frozen=True, tag="renew"):
@@ -276,6 +282,8 @@ class Desired(Message, frozen=True, tag="desired"):
     parts of one generation, in order: all but the last carry ``more``, and the node applies them together
     when the last arrives. ``part`` counts them from 1, and a part 1 begins a new snapshot. A change is always
     in one message, and may come between two parts: the node applies the change and keeps the parts.
+
+    Each message has all ``switches`` of the node that the coordinator has not judged yet.
     """
 
     generation: int
@@ -285,6 +293,7 @@ class Desired(Message, frozen=True, tag="desired"):
     removed: tuple[str, ...] = ()
     more: bool = False
     part: int = 0
+    switches: tuple[Switch, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class Resync(Message, frozen=True, tag="resync"):

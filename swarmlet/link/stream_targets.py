@@ -265,8 +265,8 @@ class Installed(msgspec.Struct, frozen=True, omit_defaults=True):
 class ArchiveTarget(StreamTarget, frozen=True, tag="archive"):
     """Writes the received trees of ``sources`` as a backup, and keeps the last ``keep`` ones, or all.
 
-    ``backed_up`` has the trees that had a backup before (``transfer/backup_folder.py``). The answer is one
-    :class:`Written`, and then the end.
+    ``backed_up`` has the trees that had a backup before (``transfer/backup_folder.py``). The node first adds
+    its ``own`` volumes, if they fit on its disk. The answer is one :class:`Written`, and then the end.
     """
 
     name: str
@@ -276,6 +276,7 @@ class ArchiveTarget(StreamTarget, frozen=True, tag="archive"):
     keep: int = 0
     backed_up: tuple[str, ...] | None = None
     origin: Origin = NO_ORIGIN
+    own: ExportTarget | None = None
 
 
 class Written(msgspec.Struct, frozen=True, kw_only=True):
@@ -350,11 +351,19 @@ class BackupFile(msgspec.Struct, frozen=True, array_like=True):
 class BackupsTarget(StreamTarget, frozen=True, tag="backups"):
     """The newest backups in a lent ``folder``; the answer has a :class:`BackupFile` for each name.
 
-    ``verified`` is always true: without it an agent of 0.4.0 would send only the bytes.
+    ``verified`` is always true: without it an agent of 0.4.0 would send only the bytes. With a ``name`` it
+    needs only the backups that begin with that.
     """
 
     folder: str
     verified: bool = False
+    name: str = ""
+
+
+class ForgetTarget(StreamTarget, frozen=True, tag="forget-backups"):
+    """Deletes the backups that a device has made of a fleet before deployments; answers as ``volumes``."""
+
+    app: str
 
 
 class MarkTarget(StreamTarget, frozen=True, tag="mark"):
@@ -391,6 +400,7 @@ TransferTarget = (
     | FetchTarget
     | BackupFileTarget
     | BackupsTarget
+    | ForgetTarget
     | MarkTarget
     | BackupPartTarget
     | ProgressTarget

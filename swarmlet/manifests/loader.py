@@ -100,7 +100,9 @@ def _from_deploy_file(root: Value, faults: list[Fault], folder: Folder, *, prune
     root, needed, unfit = scripts.prepared(root, folder)
     root, unread = sources.resolved(root, uploads)
     deployment, invalid = parse_workloads(root)
-    request = DeployRequest(workloads=deployment.workloads, app=deployment.app, prune=prune)
+    request = DeployRequest(
+        workloads=deployment.workloads, app=deployment.app, prune=prune, fleet=deployment.fleet or UNSET
+    )
     faults = [*faults, *unfit, *unread, *invalid]
     return Bundle(Format.DEPLOY_FILE, uploads, (request,), requirements=needed, faults=faults)
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections import ChainMap
-from collections.abc import Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
 from swarmlet.config.variables import variables_of
@@ -17,6 +17,8 @@ _SIGN: Final = re.compile(r"\$(?:(\$)|([A-Za-z_]\w*)|\{([A-Za-z_]\w*)(:?[-?+]|\}
 _BRACE: Final = re.compile(r"\$\{|\}")
 #: The name of a value that single marks keep as it is.
 _LITERAL: Final = re.compile(r"^[^\S\n]*+(?:export\s+)?([\w.-]+)\s*[=:]\s*'", re.MULTILINE)
+#: Stands for the ``$`` of a variable that each device of a fleet fills in; no real value can have it.
+LATER: Final = "\0"
 
 
 class NotSetError(ValueError):
@@ -34,7 +36,7 @@ def filled(
 
     Args:
         text: As it was written; ``$$`` stands for one ``$``, as does one that begins no variable (``$2a``).
-        variables: By name.
+        variables: By name. One whose value is from :func:`defer` stays in the text, with its default.
         unset: Gets the names that have neither a value nor a default, for which nothing is put in.
         budget: Counts the text with the others of its project.
 
@@ -66,12 +68,31 @@ def filled(
             parts.append(variables.get(name, ""))
         else:
             end = _end(text, at)
-            word = _chosen(name, match[4], text[at:end], variables)
-            parts.append(variables[name] if word is None else filled(word, variables, unset, budget))
+            if variables.get(name) == defer(name):
+                parts.append(defer(name, match[4] + filled(text[at:end], variables, unset, budget)))
+            else:
+                word = _chosen(name, match[4], text[at:end], variables)
+                parts.append(variables[name] if word is None else filled(word, variables, unset, budget))
             at = end + 1
     parts.append(text[at:])
     budget.spend_text(sum(map(len, parts)))
     return "".join(parts)
+
+
+def defer(name: str, default: str = "") -> str:
+    """Return what stands in a text for a variable that is filled in later, such as ``STORE`` with ``:-1``.
+
+    Raises:
+        NotSetError: The default has a brace that would end it.
+    """
+    if default.count("}") > default.count(LATER):
+        raise NotSetError(f"the default of {name} cannot contain  }}")
+    return f"{LATER}{{{name}{default}}}"
+
+
+def list_mentioned(text: str, variables: Collection[str]) -> Iterator[str]:
+    """Yield those of a fleet's variables that a text refers to. Devices fill in such a text."""
+    return (name for name in re.findall(r"\$\{?(\w+)", text) if name in variables)
 
 
 def _chosen(name: str, sign: str, alternative: str, variables: Mapping[str, str]) -> str | None:

@@ -45,10 +45,14 @@ class Agent(NamedTuple):
     Attributes:
         facts: Those of :data:`FACTS` that hold for its node.
         update_step: How to update it, if it has an earlier protocol number; else empty.
+        zone: The name of its node's time zone, if the node knows that.
+        offset_s: The seconds by which its node's clock was ahead of UTC at the hello.
     """
 
     facts: frozenset[str]
     update_step: str = ""
+    zone: str = ""
+    offset_s: int = 0
 
 
 #: Stands for an agent that has not said hello yet, so that its node is only ruled out by its absence.

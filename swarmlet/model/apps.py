@@ -91,7 +91,9 @@ def _why_degraded(item: WorkloadRow | WorkloadView) -> str:
     if shown_state(item) != "running":
         return ""
     if item.running + item.succeeded < (wanted := shown_wanted(item)):
-        return "; ".join(filter(None, (f"{item.running} of {wanted} replicas are running", item.reason)))
+        count = f"{item.running} of {wanted}"
+        running = f"runs on {count} devices" if item.is_fleet else f"{count} replicas are running"
+        return "; ".join(filter(None, (running, item.reason)))
     places = (one for one in item.assignments if one.state not in TERMINAL)
     return next(
         (f"{one.node} is not responding" for one in places if one.node_state is NodeState.SUSPECT), ""

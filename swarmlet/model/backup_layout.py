@@ -23,6 +23,8 @@ ON_NODE: Final = "on-"
 CLUSTER, CLUSTER_TREE, CLUSTER_FILE = "swarmlet-cluster", "cluster", "cluster.tar"
 #: The ending of the file that protects the backup of the same name.
 KEEP: Final = ".keep"
+#: The folder of each device of a fleet, in its data directory, for its last backup before a deployment.
+BEFORE_DEPLOY: Final = "before-deploy"
 
 
 class Origin(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -225,6 +225,8 @@ class RestoreRequest(msgspec.Struct, frozen=True, kw_only=True):
     ``identities`` tells of the workloads that ran by a tag alone which image that was. ``made_ms`` is the
     time of the backup. ``done`` has the jobs that had succeeded on its data, each with a digest of what it
     did; without it all tasks count as done. ``clean`` and ``partial`` are as in ``RestoreOptions``.
+
+    A fleet gets only the volumes, and on one node: by default the ``device`` that the backup is of.
     """
 
     deployment: DeployRequest
@@ -239,6 +241,7 @@ class RestoreRequest(msgspec.Struct, frozen=True, kw_only=True):
         Annotated[dict[Name, Annotated[str, limits(max_length=127)]], limits(max_length=4096)] | UnsetType
     ) = UNSET
     made_ms: Annotated[int, limits(ge=0, le=1 << 53)] | UnsetType = UNSET
+    device: Name | UnsetType = UNSET
     done: (
         Annotated[dict[Name, Annotated[str, limits(max_length=64)]], limits(max_length=4096)] | UnsetType
     ) = UNSET
@@ -248,13 +251,15 @@ class RestorePlan(View, frozen=True, kw_only=True):
     """The name of the node for each tree of a restore, and the name of the transfer to these nodes.
 
     A tree of a workload that runs on every node is left out if its node is not in this cluster. ``notes`` say
-    which constraints change, and ``warnings`` which data the app will lack.
+    which constraints change, and ``warnings`` which data the app will lack. One that ``is_device`` restores
+    only the data of one device of a fleet.
     """
 
     name: str
     nodes: dict[str, str]
     notes: tuple[str, ...] = ()
     warnings: tuple[WarningText, ...] = ()
+    is_device: bool = False
 
 
 class TransferView(msgspec.Struct, frozen=True, kw_only=True):

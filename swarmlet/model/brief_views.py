@@ -141,6 +141,7 @@ class WorkloadRow(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     links: tuple[Link, ...] = ()
     unplaced: int = 0
     taken_back: bool | UnsetType = UNSET
+    is_fleet: bool | UnsetType = UNSET
 
 
 def shown_wanted(item: "WorkloadRow | WorkloadView") -> int:

@@ -66,7 +66,8 @@ class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     addresses of the workload's domains, each with why the proxy would not serve it now. ``left_volumes``
     are those that it no longer mounts; they keep their data. ``remedy`` is the advice if no node takes it.
     ``privileges`` lists the access that it gets to its host. In a dry run ``exposes`` has all that it
-    would open or be granted, unless it is gone from the file.
+    would open or be granted, unless it is gone from the file. ``fleet`` names its app if all devices of a
+    fleet get the change.
     """
 
     name: str
@@ -83,6 +84,7 @@ class ChangeView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     remedy: str = ""
     privileges: tuple[str, ...] = ()
     exposes: tuple[Exposure, ...] | msgspec.UnsetType = msgspec.UNSET
+    fleet: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class DeploymentView(View, frozen=True, kw_only=True):
@@ -90,6 +92,8 @@ class DeploymentView(View, frozen=True, kw_only=True):
 
     With ``transfer``, the app is backed up first, and the changes are only planned. The transfer with that id
     makes them, and has them when it ends.
+
+    Only a fleet has ``devices``: the number of nodes that match it. They follow in a rollout.
     """
 
     app: str
@@ -97,6 +101,7 @@ class DeploymentView(View, frozen=True, kw_only=True):
     dry_run: bool = False
     warnings: tuple[WarningText, ...] = ()
     transfer: str | msgspec.UnsetType = msgspec.UNSET
+    devices: int | msgspec.UnsetType = msgspec.UNSET
 
 
 class Arriving(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

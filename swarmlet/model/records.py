@@ -6,6 +6,7 @@ and their values from garbage collection.
 
 from __future__ import annotations
 
+import enum
 from collections.abc import Sequence
 from typing import Final, NewType
 
@@ -60,6 +61,23 @@ class TokenRecord(msgspec.Struct, frozen=True, gc=False):
     remove_after_s: int = 0
 
 
+class NodeVariable(msgspec.Struct, frozen=True, gc=False):
+    """The sealed value of a node's variable, and the Unix millisecond at which it was set."""
+
+    version: int
+    value: bytes
+
+
+class NodeValues(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """What fleets fill in on one node: its variables, and the version of each secret that is its own."""
+
+    variables: dict[str, NodeVariable] = {}
+    secrets: dict[str, int] = {}
+
+
+NO_VALUES: Final = NodeValues()
+
+
 class NodeRecord(msgspec.Struct, frozen=True, gc=False):
     """One node: identity, state with time and reason, and hardware profile."""
 
@@ -84,6 +102,7 @@ class NodeRecord(msgspec.Struct, frozen=True, gc=False):
     replaced_by: str | None = None
     readmitted_ms: int | None = None  # when an administrator allowed a renewal after the grace period
     remove_after_s: int = 0  # that of its token
+    values: NodeValues = NO_VALUES
 
     @property
     def ephemeral(self) -> bool:
@@ -99,6 +118,14 @@ class NodeRecord(msgspec.Struct, frozen=True, gc=False):
     def is_draining(self) -> bool:
         """Whether the node gives up its work, for an administrator or for a notice of interruption."""
         return self.availability is Availability.DRAINING or bool(self.notice)
+
+
+class FleetRole(enum.StrEnum):
+    """The part that a workload has in a fleet."""
+
+    NONE = ""
+    PATTERN = "pattern"  # says what the devices should run, and gets no replica itself
+    DEVICE = "device"  # runs on one device, under the same name as on all others
 
 
 class WorkloadRecord(msgspec.Struct, frozen=True, gc=False):
@@ -118,6 +145,17 @@ class WorkloadRecord(msgspec.Struct, frozen=True, gc=False):
     version: int = 1
     rollout: Rollout = Rollout()
     instance_id: InstanceId = NO_INSTANCE  # read it with ``instance``
+    fleet_role: FleetRole = FleetRole.NONE
+
+    @property
+    def is_pattern(self) -> bool:
+        """Whether it stands for one service on all devices of a fleet."""
+        return self.fleet_role is FleetRole.PATTERN
+
+    @property
+    def is_on_device(self) -> bool:
+        """Whether it belongs to one device of a fleet."""
+        return self.fleet_role is FleetRole.DEVICE
 
     @property
     def instance(self) -> InstanceId:

@@ -12,6 +12,7 @@ from typing import Annotated
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from swarmlet.model.fleets import FleetSettings, Selector
 from swarmlet.model.membership import Availability
 from swarmlet.model.names import LABEL_KEY, LABEL_VALUE
 from swarmlet.model.pulls import Finding
@@ -83,9 +84,10 @@ class ProxyRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RenameRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """``POST /v1/nodes/{ref}/rename``."""
+    """``POST /v1/nodes/{ref}/rename``; ``stop_apps`` as in :class:`LabelsRequest`."""
 
     name: Annotated[str, limits(min_length=1, max_length=63, flag="NEW")]
+    stop_apps: bool = False
 
 
 class RevokeRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -113,12 +115,16 @@ class ReadmitRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LabelsRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """``PATCH /v1/nodes/{ref}/labels``; a value of ``null`` removes the label."""
+    """``PATCH /v1/nodes/{ref}/labels``; a value of ``null`` removes the label.
+
+    A change that takes the node out of a fleet is refused, unless ``stop_apps``.
+    """
 
     labels: Annotated[
         dict[_LabelKey, _LabelValue | None],
         limits(min_length=1, max_length=64, flag="KEY=VALUE"),
     ]
+    stop_apps: bool = False
 
 
 class AvailabilityRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -219,6 +225,9 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
 
     ``confirmed`` has the node that a dry run has shown for each new workload. It starts there, or the request
     is refused.
+
+    With ``fleet`` each matching node runs the whole app. Only those that meet the conditions in ``canary``
+    get this deployment, until it is resumed. One that no longer matches stops the app, which needs ``prune``.
     """
 
     workloads: Annotated[tuple[SubmitRequest, ...], limits(max_length=MOST_WORKLOADS)]
@@ -248,6 +257,8 @@ class DeployRequest(msgspec.Struct, frozen=True, kw_only=True):
     named_by_folder: bool | UnsetType = UNSET
     no_backup: Annotated[bool, limits(flag="--no-backup")] | UnsetType = UNSET
     confirmed: Annotated[dict[Name, Name], limits(max_length=MOST_WORKLOADS)] | UnsetType = UNSET
+    fleet: FleetSettings | UnsetType = UNSET
+    canary: Selector | UnsetType = UNSET
 
 
 class ScaleRequest(msgspec.Struct, frozen=True, kw_only=True):
@@ -296,6 +307,7 @@ class OneOffRequest(msgspec.Struct, frozen=True, kw_only=True):
         user: The user in place of the service's.
         terminal: Whether the command has a terminal instead of pipes.
         no_deps: Whether it starts without waiting for the services that this one depends on.
+        detach: Whether it starts without a client, also later if its node is away; its output is then kept.
     """
 
     command: Annotated[tuple[Text, ...], limits(max_length=256, flag="-- COMMAND")] = ()
@@ -304,6 +316,7 @@ class OneOffRequest(msgspec.Struct, frozen=True, kw_only=True):
     user: Annotated[User, limits(flag="--user")] = None
     terminal: bool = False
     no_deps: bool = False
+    detach: bool = False
 
     def __repr__(self) -> str:
         """Return no argument and no variable: tracebacks and logs may hold this."""

@@ -120,6 +120,7 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         witnesses: The numbers of a daemon's replicas that worked until the running update replaced them.
         latecomers: Those that worked too, and were replaced after an outage or a long wait.
         inherited: Whether it is a job that had already succeeded on its data, and so gets no replica.
+        stopped_on: The uids of the nodes on which a user has stopped a daemon.
     """
 
     revision: int = 0
@@ -158,6 +159,7 @@ class Rollout(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     witnesses: str = ""
     latecomers: str = ""
     inherited: bool = False
+    stopped_on: tuple[str, ...] = ()
 
     @property
     def active(self) -> bool:

@@ -247,6 +247,7 @@ class NodeView(View, frozen=True, kw_only=True):
     engine_fix: str = ""
     #: After a change of labels: the workloads that stay on the node, although their constraints exclude it.
     misplaced: tuple[str, ...] | UnsetType = UNSET
+    shared_secrets: tuple[str, ...] | UnsetType = UNSET
 
 
 class NodeList(View, frozen=True, kw_only=True):
@@ -474,6 +475,7 @@ class WorkloadView(View, frozen=True, kw_only=True):
     # It waits while its data is moved or restored, or while its node looks for a new leader; lists lack it.
     held: bool | UnsetType = UNSET
     unplaced: int = 0  # nodes that should have a replica of this daemon, and that ``wanted`` does not count
+    is_fleet: bool | UnsetType = UNSET  # it stands for a service on all devices, and counts those as replicas
 
 
 class WorkloadList(View, frozen=True, kw_only=True):

@@ -140,12 +140,14 @@ class OneOff(msgspec.Struct, frozen=True, gc=False):
         app: The application of the service.
         together: Its place in the network of that application, if that has one.
         terminal: Whether it has a terminal.
+        detached: Set if it has no client, and starts as any other task does.
     """
 
     of: str
     app: str = ""
     together: Together | None = None
     terminal: bool = False
+    detached: bool | UnsetType = UNSET
 
 
 class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):
@@ -360,6 +362,7 @@ class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
         lease_s: The coordinator stops the workload when its creator has not renewed it for so many seconds.
         one_per_core: Whether a node runs at most one replica for each of its cores.
         restricted: Whether it is a process of a restricted user, which only nodes that isolate it may run.
+        device_variables: The variables that each device of its fleet fills into ``env``.
     """
 
     name: str
@@ -373,6 +376,7 @@ class WorkloadSpec(WorkloadFields, frozen=True, gc=False, kw_only=True):
     lease_s: float | UnsetType = UNSET
     one_per_core: bool | UnsetType = UNSET
     restricted: bool | UnsetType = UNSET
+    device_variables: tuple[str, ...] | UnsetType = UNSET
 
     @property
     def own_name(self) -> str:
@@ -540,6 +544,11 @@ def privileges_of(spec: WorkloadFields) -> tuple[str, ...]:
         *dict.fromkeys(volume.title + (":ro" if volume.read_only else "") for volume in host.volumes),
         *(["privileged hooks"] if host.hooks else []),
     ) or ("the engine's default capabilities",)
+
+
+def awaits_client(spec: WorkloadSpec) -> bool:
+    """Return whether a workload is a one-off task whose container starts when its client attaches."""
+    return bool(spec.one_off and not spec.one_off.detached)
 
 
 def _beside_service(spec: WorkloadSpec, one_off: OneOff) -> WorkloadSpec:

@@ -18,15 +18,15 @@ from swarmlet.system import portable
 from swarmlet.transfer.archive import Label, file_name, open_archive, read_manifest
 
 
-def newest_backups(folder: str) -> dict[str, os.stat_result]:
-    """Return the status of the newest backups by their names.
+def newest_backups(folder: str, app: str = "") -> dict[str, os.stat_result]:
+    """Return the status of the newest backups by their names: of all apps, or of one by its backups' name.
 
     Raises:
         SwarmletError: ``SWL-576``: the folder cannot be read.
     """
     found = {}
     with reading(folder):
-        for name in [*_backups(folder)][:MOST_LISTED]:
+        for name in [file for file, own in _backups(folder).items() if app in {"", own}][:MOST_LISTED]:
             with contextlib.suppress(FileNotFoundError):  # a newer one took its place
                 if stat.S_ISREG((status := os.lstat(f"{folder}/{name}")).st_mode):
                     found[name] = status

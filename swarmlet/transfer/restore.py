@@ -17,6 +17,7 @@ from swarmlet.model import oci
 from swarmlet.model.backup_layout import ON_NODE
 from swarmlet.model.backups import RestoreOptions, RestorePlan, RestoreRequest
 from swarmlet.model.deployment_view import ChangeView
+from swarmlet.model.fleets import at_node
 from swarmlet.model.in_place import why_not_copied
 from swarmlet.model.names import few
 from swarmlet.model.redeploy_request import differences_of_copy, replace_folders, unpublished
@@ -118,8 +119,11 @@ async def restore(summary: Summary, options: RestoreOptions, target: Target) -> 
             )
         )
     on_nodes = _announce(target, plan, choice, sizes, "would restore" if options.dry_run else "restoring")
-    images = _list_images_to_name(target, choice.images, present, keeps_present=request.only)
-    restored = Restored(options.name or manifest.name, tuple(sorted(on_nodes)))
+    images = _list_images_to_name(
+        target, choice.images, present, keeps_present=request.only or plan.is_device
+    )
+    name = at_node(request.deployment.app, min(on_nodes, default="")) if plan.is_device else manifest.name
+    restored = Restored(options.name or name, tuple(sorted(on_nodes)))
     if not options.dry_run:
         for digest, size in summary.uploads.items():
             await target.upload(digest, size)

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from swarmlet.errors import usage_error
 from swarmlet.model.backup_layout import ON_NODE
 from swarmlet.model.backups import FolderRestoreRequest, RestoreOptions, RestoreRequest
+from swarmlet.model.fleets import AT_NODE
 from swarmlet.model.names import few, is_node_name, to_node_name
 from swarmlet.model.oci import short_name as short_image
 from swarmlet.model.redeploy_request import as_copy, image_of_copy, rename_images
@@ -84,6 +85,7 @@ def choose(manifest: Manifest, described: Description, options: RestoreOptions) 
         identities={only_workload or one: identity for one, identity in identities.items()} or UNSET,
         done=UNSET if done is None else done,
         made_ms=UNSET if name else manifest.made_ms,
+        device=manifest.origin.app.partition(AT_NODE)[2] or UNSET,
     )
     return Choice(request, trees, images, bool(name), tuple(sorted({*map(short_name, spared)})))
 

@@ -94,10 +94,12 @@ class Reconciler:
         )
         self.drivers.results = self._results
         self.runner = Runner(
-            self.drivers, parts.settings, parts.logs, feed=self._feed, spawn=parts.spawn, removed=self._freed
+            self.drivers, parts.settings, parts.logs, feed=self.feed, spawn=parts.spawn, removed=self._freed
         )
         self.runner.dial, self.runner.coming = parts.network.dial, parts.contents.coming
         self.versions = NewerVersions(parts.versions)
+        #: Returns why a replica waits for a switch of its app.
+        self.why_waiting: Callable[[Replica], ev.Hold | None] = lambda _replica: None
         self._store: Results | None = None
         self._patience: asyncio.Handle | None = None
         self._processes_left = self._containers_seen = self._has_swept = self._admit_due = False
@@ -130,12 +132,12 @@ class Reconciler:
 
     def acknowledge(self, key: Key, sequence: int) -> None:
         """Tell a replica that the coordinator has its observations up to ``sequence``."""
-        self._feed(key, ev.Acknowledged(sequence))
+        self.feed(key, ev.Acknowledged(sequence))
 
     def lapse(self) -> None:
         """Tell all replicas that the node's lease has lapsed."""
         for key in list(self._replicas):
-            self._feed(key, ev.LeaseLapsed())
+            self.feed(key, ev.LeaseLapsed())
 
     def trouble(self) -> str | None:
         """Return a problem of a driver that has replicas, if any."""
@@ -159,14 +161,14 @@ class Reconciler:
         """End the grace of all replicas that are stopping."""
         for key, replica in list(self._replicas.items()):
             if replica.phase is Phase.STOPPING:
-                self._feed(key, ev.GraceOver(replica.attempt))
+                self.feed(key, ev.GraceOver(replica.attempt))
 
     async def drop_all(self, reason: str) -> None:
         """End and forget every replica."""
         self.versions = NewerVersions(b"")
         grace_s = longest_stop_s(replica.assignment.spec for replica in self._replicas.values())
         for key in list(self._replicas):
-            self._feed(key, ev.Dropped(reason))
+            self.feed(key, ev.Dropped(reason))
         try:
             async with asyncio.timeout(grace_s + STOP_EXTRA_S):
                 await self._news.until(lambda: all(replica.ended for replica in self._replicas.values()))
@@ -195,7 +197,7 @@ class Reconciler:
 
     def watch_storage(self) -> None:
         """Start the tasks that watch the disk and the volumes."""
-        end = lambda key, why: self._feed(key, ev.StopAsked(why, failed=True, cause=_OVER_LIMIT))  # noqa: E731
+        end = lambda key, why: self.feed(key, ev.StopAsked(why, failed=True, cause=_OVER_LIMIT))  # noqa: E731
         arguments = (self._running, self._news.until, end, self._parts.contents, self.drivers.volumes)
         storage = StorageWatch(
             self._parts.work, self._settings.limits, *arguments, layers=lambda: self.drivers.layers
@@ -224,7 +226,8 @@ class Reconciler:
 
     # ---- events and actions of the state machine
 
-    def _feed(self, key: Key, event: ev.Event) -> None:
+    def feed(self, key: Key, event: ev.Event) -> None:
+        """Send an event to a replica, if it is here, and carry out the actions that follow."""
         before = self._replicas.get(key)
         if before is None or self._parts.is_closing():
             return
@@ -295,7 +298,7 @@ class Reconciler:
                         self._settings.give_up_ports(own_ports(replica.assignment.spec))
                         self.runner.act(replica, action)
                     else:  # it was asked to end while its start waited for the disk
-                        self._feed(replica.key, ev.Failed(attempt, current.ending.reason))
+                        self.feed(replica.key, ev.Failed(attempt, current.ending.reason))
                 case _:
                     self.runner.act(replica, action)
 
@@ -316,7 +319,7 @@ class Reconciler:
         events, following_s = self._queues.overdue(loop.time())
         self._patience = None if following_s is None else loop.call_at(following_s, self._give_back)
         for key, event in events.items():
-            self._feed(key, event)
+            self.feed(key, event)
 
     @cached_property
     def _queues(self) -> TaskQueues[Callable[[], None]]:
@@ -333,7 +336,7 @@ class Reconciler:
                     "ignored a replica from the coordinator: %r is not a valid id", assignment.assignment_id
                 )
             case rc.Send(key=key, event=event):
-                self._feed(key, event)
+                self.feed(key, event)
             case rc.Ignore(key=key, reason=reason):
                 logger.warning("ignored the replica %s from the coordinator: %s", key, reason)
 
@@ -344,7 +347,7 @@ class Reconciler:
         self._replicas.put(replica)
         self._containers_seen |= assignment.spec.kind.needs_engine
         if assignment.stop:
-            self._feed(replica.key, ev.StopAsked(rc.STOPPED))
+            self.feed(replica.key, ev.StopAsked(rc.STOPPED))
 
     # ---- which replicas may begin
 
@@ -362,7 +365,7 @@ class Reconciler:
         order = Order(self._replicas.values())
         for key in sorted(self._replicas.outlasting):
             if order.may_stop(self._replicas[key]):
-                self._feed(key, ev.StopDue())
+                self.feed(key, ev.StopDue())
         if not self._replicas.waiting:
             return
         confirmed = self._parts.is_confirmed()
@@ -372,11 +375,11 @@ class Reconciler:
         held = {key: item for key, item in replicas if item.phase is not Phase.ENDED or key in removing}
         for key in list(self._replicas.waiting):
             limits = self._settings.limits
-            hold = order.why_waiting(held[key])
+            hold = self.why_waiting(held[key]) or order.why_waiting(held[key])
             gate = rc.gate(held[key], held, limits, confirmed=confirmed, removing=removing)
             if self.versions.is_barred(held[key].assignment):
                 gate = BARRED
-            self._feed(key, hold if hold and isinstance(gate, ev.Begin) else gate)
+            self.feed(key, hold if hold and isinstance(gate, ev.Begin) else gate)
             held[key] = self._replicas.get(key, held[key])
 
     # ---- removals

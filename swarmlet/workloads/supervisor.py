@@ -23,8 +23,9 @@ from swarmlet.errors import SwarmletError
 from swarmlet.link.messages import Desired
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import CallerTarget, ContentTarget, WorkTarget
+from swarmlet.model.switches import Fallback
 from swarmlet.model.volumes import Kept
-from swarmlet.model.workload import Kind, Observation
+from swarmlet.model.workload import Assignment, Kind, Observation
 from swarmlet.system.capabilities import lack_of
 from swarmlet.workloads.driver_protocol import Driver, Settings
 from swarmlet.workloads.guard import Guard
@@ -49,6 +50,7 @@ if TYPE_CHECKING:
     from swarmlet.workloads.lazy_network import Parts
     from swarmlet.workloads.reconciler import Reconciler
     from swarmlet.workloads.resources.volumes import Volumes
+    from swarmlet.workloads.switches import Switches
 
 __all__ = ["Settings", "Supervisor"]
 
@@ -100,6 +102,7 @@ class Supervisor:
         self._guard = Guard(settings.data_dir, settings.node)
         self._given_drivers = drivers
         self._loaded: Reconciler | None = None
+        self._switches: Switches | None = None
         self._journal = Journal(str(Path(settings.data_dir, "journal")), contents.sealed.key)
         self._committer = Committer(self._journal, self._state, self._saved, self._goes_unrecorded)
         self.logs = ReplicaLogs(Path(settings.data_dir, "output"), settings.node.name, self._spawn, now_ms)
@@ -138,6 +141,11 @@ class Supervisor:
         """The volumes of this node; for their list use :meth:`kept_volumes`, which loads nothing."""
         return self._reconciler().drivers.volumes
 
+    @property
+    def fallbacks(self) -> tuple[Fallback, ...]:
+        """The switches that this node has taken back by itself."""
+        return self._switches.fallbacks if self._switches else ()
+
     def kept_volumes(self) -> tuple[Kept, ...]:
         """Return the volumes of a started node, each with its size at the last count."""
         return self.volumes.kept() if self._loaded else ()
@@ -173,6 +181,8 @@ class Supervisor:
         await self.logs.recall(state.replicas)
         for journalled in state.replicas:
             self._reconciler().recover(journalled)
+        if state.switches:
+            self._load_switches().resume()
         # An agent that restarts within its lease continues under that lease.
         left_s = lease_until - self._clock.boot()
         if left_s > 0:
@@ -197,6 +207,8 @@ class Supervisor:
             if not desired.full and desired.base != self.generation:
                 return False
             self._snapshot_since_lapse |= desired.full
+            if self._switches or desired.switches:
+                desired = self._load_switches().follow(desired)
             if self._loaded or desired.assignments:
                 is_new = self.generation == 0
                 self._fences = self._reconciler().apply(desired, self._fences, journal_is_new=is_new)
@@ -289,6 +301,8 @@ class Supervisor:
 
     async def stop_all(self, reason: str) -> None:
         """End every replica, containers too, and empty the journal: this node was removed or leaves."""
+        if self._switches:
+            self._switches.follow(Desired(0, 0, full=True, assignments=()))
         await self._reconciler().drop_all(reason)
         self._fences, self._applied = {}, 0
         self.network.clear()
@@ -311,6 +325,8 @@ class Supervisor:
         if self._closing:
             return
         self._closing = True
+        if self._switches:
+            self._switches.close()
         if self._loaded:
             self._loaded.runner.stop_timers()
             graces = [replica.assignment.spec.stop_grace_s for replica in self._replicas.values()]
@@ -377,6 +393,24 @@ class Supervisor:
             self._news.notify()
         return self._loaded
 
+    def _load_switches(self) -> Switches:
+        """Return the switches of this node, whose code only the devices of fleets need."""
+        if self._switches is None:
+            from swarmlet.workloads.switches import Switches, SwitchParts  # noqa: PLC0415 - see above
+
+            reconciler = self._reconciler()
+            shared = self._replicas, self.contents, self._committer, self._spawn
+            parts = SwitchParts(*shared, self._change, reconciler.feed, lambda: self._fences)
+            self._switches = switches = Switches(parts, self._recorded.switches or b"")
+            reconciler.why_waiting, self._replicas.list_spared = switches.why_waiting, switches.list_spared
+        return self._switches
+
+    def _change(self, assignments: tuple[Assignment, ...], removed: tuple[str, ...]) -> None:
+        """Apply a change that this node has decided on; the cluster may know its assignments already."""
+        desired = Desired(self._applied, self._applied, full=False, assignments=assignments, removed=removed)
+        self._fences = self._reconciler().apply(desired, self._fences, journal_is_new=True)
+        self._outbox.notify()
+
     def _network_parts(self) -> Parts:
         reconciler = self._reconciler()
         return self._settings, self._replicas, reconciler.runner, reconciler.drivers, self._spawn
@@ -400,6 +434,7 @@ class Supervisor:
             fences=self._fences,
             network=self.network.stored or UNSET,
             versions=(self._loaded.versions.stored or UNSET) if self._loaded else self._recorded.versions,
+            switches=(self._switches.stored or UNSET) if self._switches else self._recorded.switches,
         )
 
     def _saved(self, state: JournalState) -> None:

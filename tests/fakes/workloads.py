@@ -28,7 +28,7 @@ class Idle:
     """Has the methods of a supervisor that a session calls."""
 
     def __init__(self) -> None:
-        self.generation = 0
+        self.generation, self.fallbacks = 0, ()
         self.contents = NoContents()
         self.network = NoNetwork()
         self.active = 0

@@ -20,6 +20,7 @@ from swarmlet.link.stream_messages import (
 from swarmlet.model.cloud import Cloud
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
+from swarmlet.model.switches import Fallback
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Observation
 
@@ -118,6 +119,12 @@ class Keeps(msgspec.Struct, frozen=True):
     volumes: tuple[Kept, ...]
 
 
+class FellBack(msgspec.Struct, frozen=True):
+    """The switches that this node has taken back; sent again and again."""
+
+    fallbacks: tuple[Fallback, ...]
+
+
 class MeshSays(msgspec.Struct, frozen=True):
     """The mesh has messages for the coordinator."""
 
@@ -145,6 +152,7 @@ Event = (
     | EngineSeen
     | CloudSeen
     | Keeps
+    | FellBack
 )
 
 

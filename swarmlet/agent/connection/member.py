@@ -143,6 +143,7 @@ class Member:
 
     def _changed(self) -> None:
         if self._conversation is not None:
+            self._conversation.post(ev.FellBack(self._workloads.fallbacks))
             self._conversation.changed()
             # A new replica may have created a volume, and this node may fail in a moment.
             self._conversation.post(ev.Keeps(latest(self._workloads.kept_volumes())))

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import random
+import time
 import zlib
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
@@ -51,6 +52,7 @@ from swarmlet.model.restores import Copied, Restore, copied_by
 from swarmlet.model.volumes import latest
 from swarmlet.system.open_files import most_connections
 from swarmlet.system.restore_copy import note_copy_elsewhere, read_copied
+from swarmlet.system.time_zone import name_time_zone
 from swarmlet.workloads.supervisor import Supervisor
 
 _log = logging.getLogger("swarmlet.agent.node")
@@ -248,6 +250,9 @@ class Node:
             updates=None if updater is None else updater.status(),
             connections=min(MOST_CONNECTIONS, most_connections(self.profile.hardware.memory_gb)),
             low_data=self.low_data_wish,
+            fallbacks=self._workloads.fallbacks or msgspec.UNSET,
+            zone=name_time_zone() or msgspec.UNSET,
+            offset_s=time.localtime().tm_gmtoff,
         )
 
     def _find_facts(self) -> frozenset[str]:

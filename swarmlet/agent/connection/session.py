@@ -67,6 +67,7 @@ from swarmlet.model.compatibility import may_direct
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.restores import Restore, outranks
+from swarmlet.model.switches import Fallback
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Observation
 
@@ -106,6 +107,7 @@ _ANY_TIME: dict[type[ev.Event], frozenset[State]] = {
     ev.EngineSeen: _LIVE,
     ev.CloudSeen: _LIVE,
     ev.Keeps: _LIVE,
+    ev.FellBack: _LIVE,
     ev.RenewalDue: _LIVE,
     ev.Observations: _LIVE,
 }
@@ -170,6 +172,7 @@ class Session:
         self._ailments: tuple[str, ...] = ()  # as sent over this connection
         self._devices: tuple[Lent, ...] = ()  # likewise
         self.volumes: tuple[Kept, ...] = ()  # likewise, from the hello on
+        self.fallbacks: tuple[Fallback, ...] = ()
         self.engine = EngineReport()  # likewise
         self.cloud: Cloud | msgspec.UnsetType = msgspec.UNSET  # likewise
         self.low_data_wish = ""  # likewise
@@ -194,6 +197,7 @@ class Session:
             ev.EngineSeen: self._on_engine_seen,
             ev.CloudSeen: self._on_cloud_seen,
             ev.Keeps: self._on_keeps,
+            ev.FellBack: self._on_fell_back,
         }
         self._takers: dict[type, Callable[[Any], list[ev.Action]]] = {
             Welcome: lambda message: [ev.Learn(message.time_ms), ev.Settle(message.name, message.settings)],
@@ -398,6 +402,12 @@ class Session:
             return []
         self.volumes = event.volumes
         return [ev.Send(Observed((), volumes=event.volumes))]
+
+    def _on_fell_back(self, event: ev.FellBack) -> list[ev.Action]:
+        if self.state is not State.READY or event.fallbacks == self.fallbacks:
+            return []
+        self.fallbacks = event.fallbacks
+        return [ev.Send(Observed((), fallbacks=event.fallbacks))]
 
     def _take_problem(self, problem: Problem) -> list[ev.Action]:
         if problem.about == Observed.__name__ and problem.code != _NOT_UNDERSTOOD:

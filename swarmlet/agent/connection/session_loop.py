@@ -179,7 +179,7 @@ class Conversation:
             case ev.SayHello():
                 hello = self._node.hello()
                 self._session.volumes, self._session.engine = hello.volumes, self._node.engine.report
-                self._session.cloud = hello.profile.cloud
+                self._session.cloud, self._session.fallbacks = hello.profile.cloud, hello.fallbacks or ()
                 self._session.low_data_wish = hello.low_data or ""
                 await self._send_frame(KIND_CONTROL, 0, encode(hello))
             case ev.Apply(desired):

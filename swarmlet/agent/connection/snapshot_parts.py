@@ -6,6 +6,7 @@ import msgspec
 
 from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
 from swarmlet.model.states import AssignmentState
+from swarmlet.model.switches import Switch
 from swarmlet.model.workload import Assignment, Observation
 
 
@@ -45,6 +46,7 @@ class _RawDesired(msgspec.Struct, frozen=True, tag_field="t", tag="desired"):
     removed: tuple[str, ...] = ()
     more: bool = False
     part: int = 0
+    switches: tuple[Switch, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 class _AssignmentHead(msgspec.Struct, frozen=True):
@@ -81,7 +83,4 @@ def salvage(payload: bytes, now_ms: int) -> tuple[Desired, tuple[Observation, ..
             # The journal has no number for this assignment, so time is used: later observations have a higher
             # number.
             unread.append(Observation(label.assignment_id, label.epoch, now_ms, state, now_ms, reason))
-    fields = {
-        name: getattr(sealed, name) for name in ("generation", "base", "full", "removed", "more", "part")
-    }
-    return Desired(assignments=tuple(readable), **fields), tuple(unread)
+    return Desired(**msgspec.structs.asdict(sealed) | {"assignments": tuple(readable)}), tuple(unread)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Callable
+from typing import TypeVar
 
 from swarmlet.cli.numbers import age, gigabytes, instant, percent_of
 from swarmlet.cli.output import listing, tables
@@ -10,7 +12,7 @@ from swarmlet.cli.output.for_each import with_each
 from swarmlet.cli.parser import CommaList, Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
-from swarmlet.errors import Code, Exit, error, usage_error
+from swarmlet.errors import Code, Exit, SwarmletError, error, usage_error
 from swarmlet.model.brief_views import NodeRow, Page
 from swarmlet.model.gpus import spoken
 from swarmlet.model.interpreter import explained, library, words
@@ -22,6 +24,7 @@ from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.views import AssignmentView, NodeView
 
+_View = TypeVar("_View")
 #: Modes of workloads that a drained node still finishes.
 _TO_THEIR_END = frozenset({Mode.BATCH, Mode.CRON})
 
@@ -256,6 +259,11 @@ def _remove(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> 
             f"these volumes stay on the node's disk: {names}. If the node joins again, their workloads "
             "reuse them, unless they have newer data elsewhere"
         )
+    if node.shared_secrets:
+        render.warn(
+            f"{node.name} has had these secrets of the cluster: {', '.join(node.shared_secrets)}. If it is in"
+            f" other hands now, change them:  stratoswarm secret set {node.shared_secrets[0]}"
+        )
     if args.block:
         render.say(
             "the device is blocked from joining again; to unblock it: stratoswarm nodes allow "
@@ -323,6 +331,7 @@ def add_rename(parser: Parser) -> None:
     parser.add_argument(
         "name", metavar="NEW", help="the new name: lowercase letters and digits, with hyphens between them"
     )
+    _add_yes(parser)
     parser.set_defaults(run=rename)
 
 
@@ -330,7 +339,12 @@ def rename(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Give a node another name."""
     # By its id: a request that is sent again must find the node, which has its new name by then.
     node_uid = api.nodes.get(args.node).node_uid
-    node = api.nodes.rename(node_uid, RenameRequest(name=args.name))
+    node = _with_consent(
+        lambda: api.nodes.rename(node_uid, RenameRequest(name=args.name, stop_apps=args.yes)),
+        args,
+        api,
+        render,
+    )
     render.out(node.name)
     render.say(f"{node.was} is now {node.name}")
     if node.workloads:
@@ -347,13 +361,40 @@ def add_label(parser: Parser) -> None:
     add_common(parser)
     parser.add_argument("node", help="the name or ID (a unique prefix is enough)")
     parser.add_argument("labels", nargs="+", metavar="KEY=VALUE", help="set a label; KEY- removes it")
+    _add_yes(parser)
     parser.set_defaults(run=label)
+
+
+def _add_yes(parser: Parser) -> None:
+    parser.add_argument(
+        "--yes", "-y", action="store_true", help="do not ask before a fleet stops on the node"
+    )
+
+
+def _with_consent(change: Callable[[], _View], args: argparse.Namespace, api: Api, render: Renderer) -> _View:
+    """Make a change of a node, which reads ``args.yes``; ask first if it would stop a fleet there."""
+    try:
+        return change()
+    except SwarmletError as refusal:
+        if not (stops := refusal.fields.get("stops")):
+            raise
+    from swarmlet.cli.output.confirm import agree  # noqa: PLC0415 - listings load as little as they can
+
+    what = f"{stops} on {args.node}, and keep the data"
+    agree(f"this would stop {what}", f"stop {what}", f"stratoswarm ps --node {args.node}", api, render)
+    args.yes = True
+    return change()
 
 
 def label(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Set and remove labels."""
     changes = parse_labels(args.labels)
-    node = api.nodes.label(args.node, LabelsRequest(labels=changes))
+    node = _with_consent(
+        lambda: api.nodes.label(args.node, LabelsRequest(labels=changes, stop_apps=args.yes)),
+        args,
+        api,
+        render,
+    )
     render.out(node.name)
     shown = ", ".join(f"{key}={value}" for key, value in sorted(node.labels.items()))
     render.say(f"{node.name} now has {shown or 'no labels'}")

@@ -7,7 +7,7 @@ import sys
 
 from swarmlet.cli.numbers import age
 from swarmlet.cli.output.for_each import with_each
-from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.parser import Parser, add_common, add_node, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.client.inputs import open_input
@@ -32,6 +32,7 @@ def add_set(parser: Parser) -> None:
         action="store_true",
         help="do not restart the workloads that use the secret; they get the new value at their next update",
     )
+    add_node(parser, "set this node's own value, which fleets use there in place of the cluster's")
     parser.set_defaults(run=set_secret)
 
 
@@ -48,6 +49,7 @@ def add_rm(parser: Parser) -> None:
     parser.add_argument(
         "name", nargs="+", metavar="NAME", help="the secret to remove; no workload may be using it"
     )
+    add_node(parser, "remove only this node's own value")
     parser.set_defaults(run=remove)
 
 
@@ -84,6 +86,8 @@ def set_secret(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         raise usage_error(detail, f"stratoswarm secret set {args.name}  prompts for the value")
     if args.argument and args.file not in {None, "-"}:
         raise _unfit("the value is given twice, with - and with --file")
+    if args.node and args.no_update:
+        raise usage_error("a device always gets its own new value at once", "remove --no-update")
     args.name = _without_address(args.name)
     value = _value(args.file, args.name)
     host = args.name.removeprefix(REGISTRY)
@@ -92,6 +96,11 @@ def set_secret(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
             "the value ends with a line break, which is stored too; to avoid that, use:  printf %s VALUE"
         )
     request = SecretRequest(value=value, update=not args.no_update)
+    if args.node:
+        node = api.fleets.set_secret(args.node, args.name, request).node
+        render.out(f"{args.name} is set on {node}")
+        render.say(f"the services of fleets that use it restart on {node}; no other node gets this value")
+        return Exit.DONE
     secret = api.secrets.put(args.name, request)
     render.out(f"{secret.name} is set")
     if secret.updated:
@@ -166,6 +175,8 @@ def ls(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
 def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Remove secrets that no workload needs."""
+    if args.node:
+        return with_each(args.name, lambda name: _remove_own(name, args.node, api, render), render)
     known = {secret.name for secret in api.secrets.list().items}
     for name in args.name:
         if name not in known:  # before any of them is removed
@@ -176,3 +187,7 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         render.out(f"{secret.name} removed")
 
     return with_each(args.name, remove_one, render)
+
+
+def _remove_own(name: str, node: str, api: Api, render: Renderer) -> None:
+    render.out(f"{name} removed from {api.fleets.remove_secret(node, name).node}")

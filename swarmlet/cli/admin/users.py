@@ -7,6 +7,7 @@ import os
 import shlex
 import sys
 
+from swarmlet.cli.admin import technicians
 from swarmlet.cli.numbers import age, instant
 from swarmlet.cli.output.confirm import agree
 from swarmlet.cli.parser import Parser, add_common, add_output
@@ -49,6 +50,7 @@ def add_invite(parser: Parser) -> None:
     _add_role(parser, "--role", "required for a new user")
     _add_scope(parser, "the whole cluster")
     _add_life(parser, "365d", "how long the user stays logged in")
+    _add_yes(parser)
     parser.set_defaults(run=invite)
 
 
@@ -65,6 +67,7 @@ def add_token(parser: Parser) -> None:
         help="print a value for STRATOSWARM_ACCESS instead, which combines the token with the cluster's "
         "addresses",
     )
+    _add_yes(parser)
     parser.set_defaults(run=token)
 
 
@@ -195,6 +198,7 @@ def invite(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     lasts_s = length_of_time(args.expires)
     if not api.cluster.get().api:
         raise error(Code.API_OFF)
+    _confirm_exec(args, args.on, api, render)
     user = known_or_new(api, PrincipalKind.PERSON, args.name, args.role, enters=args.exec, scope=args.on)
     invitation, code = new_invitation(api, user.name, lasts_s)
     text = invitation_text(Invitation(invitation.endpoints, invitation.pin, code))
@@ -226,6 +230,7 @@ def token(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     lasts_s = length_of_time(args.expires)
     if args.access and not api.cluster.get().api:
         raise error(Code.API_OFF)
+    _confirm_exec(args, args.on, api, render)
     user = known_or_new(api, PrincipalKind.ROBOT, args.name, args.role, enters=args.exec, scope=args.on)
     credential, text = new_token(api, user.name, lasts_s)
     access = access_text(credential.endpoints, credential.pin, text)
@@ -284,6 +289,8 @@ def grant(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Give somebody another role."""
     if args.role != Granted.ADMIN:
         _confirm_last_admin(args, api, render)
+    known = (one.scope for one in api.users.list().items if one.name == args.name) if args.exec else iter(())
+    _confirm_exec(args, next(known, "") if args.on is None else args.on, api, render)
     request = GrantRequest(role=Granted(args.role), exec=args.exec, scope=args.on)
     user = api.users.grant(args.name, request)
     inside = "may" if user.exec else "may not"
@@ -309,6 +316,11 @@ def remove(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     api.users.remove(args.name)
     render.out(f"{args.name} removed")
     return Exit.DONE
+
+
+def _confirm_exec(args: argparse.Namespace, scope: str | None, api: Api, render: Renderer) -> None:
+    if args.exec and scope and not args.yes:
+        technicians.confirm_exec(args.name, scope, api, render)
 
 
 def _confirm_last_admin(args: argparse.Namespace, api: Api, render: Renderer) -> None:

@@ -13,6 +13,7 @@ from msgspec import UNSET
 from swarmlet.cli.numbers import whole
 from swarmlet.cli.parser import Parser, add_common
 from swarmlet.cli.render import Renderer
+from swarmlet.client import fleet_backups, fleets
 from swarmlet.client.api import Api
 from swarmlet.client.transfers import Progress, converse, follow, receive_into
 from swarmlet.errors import Exit, SwarmletError, usage_error
@@ -25,6 +26,7 @@ from swarmlet.model.backups import (
     describe_gaps,
     refuse_updated,
 )
+from swarmlet.model.fleets import AT_NODE
 from swarmlet.model.names import few
 from swarmlet.model.sizes import amount
 from swarmlet.model.warning_classes import Chosen, Harmless
@@ -60,33 +62,75 @@ def add_backup(parser: Parser) -> None:
     parser.add_argument(
         "--partial", action="store_true", help="exit with 0 even if the backup lacks some of the app's data"
     )
+    parser.add_argument(
+        "--where",
+        action="append",
+        default=[],
+        metavar="CONDITION",
+        help="back up only the devices of a fleet that match, such as name==shop1 (repeat for more)",
+    )
     parser.set_defaults(run=backup)
 
 
 def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Back up an application, which is paused for a moment."""
     _refuse_contradictions(args)
+    if (
+        fleet := api.fleets.get(args.app)
+        if args.where
+        else AT_NODE not in args.app and fleets.find(api, args.app)
+    ):
+        return _back_up_fleet(fleet.app, args, api, render)
     if args.folder:
-        request = BackupRequest(
-            folder=args.folder, node=args.node, keep=args.keep or 0, partial=args.partial or UNSET
-        )
-        (job,) = api.volumes.back_up(args.app, request).items
+        (job,) = api.volumes.back_up(args.app, _make_request(args)).items
         render.out(follow(api, render, job).stage)
         place = f"--folder {args.folder}{args.node and ' --node '}{args.node}"
         name = job.name.rpartition(" ")[2]
         render.say(f"to restore it:  stratoswarm restore {name} {place}")
         return Exit.DONE
-    plan = api.volumes.backup_plan(args.app)
+    return _download(args.app, args, api, render)
+
+
+def _make_request(args: argparse.Namespace) -> BackupRequest:
+    return BackupRequest(
+        folder=args.folder, node=args.node, keep=args.keep or 0, partial=args.partial or UNSET
+    )
+
+
+def _back_up_fleet(app: str, args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Back up each device of a fleet that is connected."""
+    if args.target and not Path(args.target).is_dir():
+        hint = f"name a folder that exists, or one device as  {app}{AT_NODE}NODE"
+        raise usage_error(
+            f"each device of {app} gets a file of its own, but {args.target} is no folder", hint
+        )
+    if args.folder:
+        result = fleet_backups.back_up_into(api, app, args.where, _make_request(args), render)
+    else:
+        result = fleet_backups.back_up_each(
+            api, app, args.where, lambda name: _download(name, args, api, render)
+        )
+    render.out(str(result))
+    if not (args.partial and result.done):
+        result.refuse_partial()
+    if args.folder:
+        render.say(f"to restore one:  stratoswarm restore {app} --folder {args.folder} --to NODE --replace")
+    return Exit.DONE
+
+
+def _download(app: str, args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Back up an app, or one device of a fleet, into a file of this machine."""
+    plan = api.volumes.backup_plan(app)
     path = _path_of(args, plan)
     with backup_staging(str(path.parent), plan.name, plan.origin) as staged:
         try:
             for source in plan.sources:
                 work = partial(receive_into, staged, Progress(f"downloading from {source}", render))
-                converse(partial(api.volumes.export, args.app, ExportRequest(source=source)), render, work)
+                converse(partial(api.volumes.export, app, ExportRequest(source=source)), render, work)
         except KeyboardInterrupt:
             render.say(f"run the same command again to resume from {staged.path}")
             raise
-        refuse_updated(plan.images, _images_now(api, args.app))
+        refuse_updated(plan.images, _images_now(api, app))
         size = archive.write_archive(staged, plan.sources, str(path), _label(plan))
         keep = 0 if plan.is_partial else args.keep or 0
         deleted, protected = backup_folder.prune(str(path.parent), path.name, keep, plan.backed_up)
@@ -100,7 +144,7 @@ def backup(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         render.warn(Harmless.KEEPS_MORE.note(protection_warning(protected)))
     if deleted:
         render.say(f"deleted {few(deleted, 3)}")
-    api.volumes.record_backup(args.app, BackedUpRequest(made_ms=plan.now_ms, verified=True))
+    api.volumes.record_backup(app, BackedUpRequest(made_ms=plan.now_ms, verified=True))
     if plan.gaps and not args.partial:
         raise describe_gaps(f"the backup of {plan.name}", plan.gaps)
     for gap in plan.gaps:

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from swarmlet.client.api.coordinators import CoordinatorsRoutes
     from swarmlet.client.api.deployments import DeploymentsRoutes
     from swarmlet.client.api.domains import DomainsRoutes
+    from swarmlet.client.api.fleets import FleetsRoutes
     from swarmlet.client.api.images import ImagesRoutes
     from swarmlet.client.api.nodes import NodesRoutes
     from swarmlet.client.api.objects import ObjectsRoutes
@@ -85,6 +86,13 @@ class Api(Transport):
         from swarmlet.client.api.deployments import DeploymentsRoutes
 
         return DeploymentsRoutes(self)
+
+    @cached_property
+    def fleets(self) -> FleetsRoutes:
+        """The routes of fleets, and of the values that they fill in on each node."""
+        from swarmlet.client.api.fleets import FleetsRoutes
+
+        return FleetsRoutes(self)
 
     @cached_property
     def objects(self) -> ObjectsRoutes:

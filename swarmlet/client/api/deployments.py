@@ -48,7 +48,7 @@ class DeploymentsRoutes(Routes):
 
     def revisions(self, app: str) -> RevisionList:
         """Return the revisions that an application can be rolled back to."""
-        from swarmlet.model.versions import RevisionList  # noqa: PLC0415 - no command needs it
+        from swarmlet.model.versions import RevisionList  # noqa: PLC0415 - few commands need it
 
         return self._transport.get(RevisionList, f"/v1/applications/{part(app)}/revisions")
 

@@ -36,6 +36,7 @@ class DeployOptions(NamedTuple):
         project_name: The app of a Compose file, whatever the file and its variables say.
         no_adopt: Deploy without the data that Docker Compose has for the project on this machine.
         no_backup: Do not back up the app before a job or a new image touches its data.
+        canary: The conditions for the only devices of a fleet that get it, until its update is resumed.
         environment: The variables of a Compose project; ``None`` for those of this process.
     """
 
@@ -62,6 +63,7 @@ class DeployOptions(NamedTuple):
     project_name: str | None = None
     no_adopt: bool = False
     no_backup: bool = False
+    canary: Sequence[str] = ()
 
 
 def checked(options: DeployOptions) -> DeployOptions:
@@ -95,4 +97,6 @@ def checked(options: DeployOptions) -> DeployOptions:
     paths = (options.no_copy,) if isinstance(options.no_copy, str) else options.no_copy
     keys = options.without if isinstance(options.without, str) else ",".join(options.without)
     volumes = (options.overwrite,) if isinstance(options.overwrite, str) else options.overwrite
-    return options._replace(overwrite=volumes, no_copy=paths, without=tuple(filter(None, keys.split(","))))
+    canary = (options.canary,) if isinstance(options.canary, str) else options.canary
+    without = tuple(filter(None, keys.split(",")))
+    return options._replace(overwrite=volumes, no_copy=paths, canary=canary, without=without)

@@ -94,6 +94,7 @@ def plan(
     given, node = given_files.Given(files), own_node(api) if options.in_place else None
     image_fetch.with_options(DeployRequest(workloads=()), options)  # refuses times that are none
     bundle, uploads, stores_objects, _, source = reader.read(api, given, options, reporter)
+    _check_fleet_options(options, is_fleet=any(request.fleet for request in bundle.requests))
     if bundle.manifests is not None:
         from swarmlet.client.deploy.manifest_store import ObjectStore  # noqa: PLC0415 - for manifests alone
 
@@ -111,10 +112,8 @@ def plan(
         from swarmlet.client.deploy import shared_folders  # noqa: PLC0415 - once for each application
 
         request = shared_folders.with_copies(request, bundle.shared_later, options.no_copy, reporter)
-    request, adoption = (
-        replace(request, privileged=options.privileged or UNSET, no_backup=options.no_backup or UNSET),
-        None,
-    )
+    request = replace(request, privileged=options.privileged or UNSET, no_backup=options.no_backup or UNSET)
+    request, adoption = replace(request, canary=(*options.canary,) or UNSET), None
     if warning := image_fetch.other_night(request, options):
         reporter.warn(Harmless.DETAIL.note(warning))
     if node is not None:
@@ -124,11 +123,20 @@ def plan(
 
         trial = replace(request, new_secrets=kept_secrets.changed(api, bundle.secrets))
         adoption = Adoption(api, reporter, trial, replaces=options.replace, built=bundle.builds)
-    elif request.app_volumes and not options.no_adopt:
+    elif request.app_volumes and not (options.no_adopt or request.fleet):
         from swarmlet.client.docker import compose_data_check  # noqa: PLC0415 - for Compose files alone
 
         compose_data_check.refuse_left_data(api, request)
     return Plan((request,), options, api, reporter, bundle, uploads, source, adoption=adoption, node=node)
+
+
+def _check_fleet_options(options: DeployOptions, *, is_fleet: bool) -> None:
+    if options.canary and not is_fleet:
+        hint = "remove the option, or add  x-fleet: {where: KEY==VALUE}  at the top of the file"
+        raise usage_error("--canary chooses the test devices of a fleet, but the file has no  x-fleet", hint)
+    if is_fleet and (options.adopt or options.in_place):
+        option = "--adopt" if options.adopt else "--in-place"
+        raise usage_error(f"{option} runs an app on this machine alone, so not as a fleet", "remove it")
 
 
 def _refuse_second_name(facts: ClusterFacts, written: str, app: str) -> None:

@@ -199,7 +199,7 @@ def tell_public(changes: Iterable[ChangeView], reporter: Reporter) -> None:
 
 def check_free(api: Api, request: DeployRequest, reporter: Reporter) -> None:
     """Warn of the published ports of a request that will not open; leave refusals to the deployment."""
-    if any(port.publish for workload in request.workloads for port in workload.ports):
+    if not request.fleet and any(port.publish for workload in request.workloads for port in workload.ports):
         trial = replace(request, dry_run=True, pull=UNSET)
         with contextlib.suppress(SwarmletError):
             changes = api.deployments.apply(trial).items

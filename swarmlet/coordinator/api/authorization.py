@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final
 
 from aiohttp import web
+from msgspec.structs import replace
 
 from swarmlet.coordinator.api.client_versions import check_client
 from swarmlet.coordinator.api.routes import MAX_KEY, SAFE, Route
@@ -16,6 +17,7 @@ from swarmlet.coordinator.control.access import name_checks, references
 from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.access.scopes import Sections
 from swarmlet.coordinator.control.contents import Incoming
+from swarmlet.coordinator.control.fleets import places
 from swarmlet.coordinator.http.call import Call, Query
 from swarmlet.coordinator.http.raw_body import Tap
 from swarmlet.coordinator.http.request_body import read_body
@@ -59,7 +61,23 @@ async def authorized_call(
     context = sections.context(access if route.role > Role.NONE else access._replace(scope=""), key)
     call = Call(context, dict(request.match_info), Query(request.query), body)
     await name_checks.check_names(context, references.in_request(route.path, call.params, call.query, body))
-    return call
+    return _enter(route, call)
+
+
+def _enter(route: Route, call: Call[Any]) -> Call[Any]:
+    """Return a call on the device or the replica that its path names, as ``kiosk/collector@shop1`` does."""
+    if route.path.startswith("/v1/applications/{name}"):
+        context, name, _ = places.enter_for_app(call.context, call.params["name"], route.devices)
+        return Call(context, {**call.params, "name": name}, call.query, call.body)
+    if not route.path.startswith("/v1/workloads/{ref}"):
+        return call
+    context, ref, replica = places.enter_for_workload(call.context, call.ref, route.devices)
+    query, body = call.query, call.body
+    if replica is not None and "replica" in route.query:
+        query = Query({"replica": str(replica), **query})
+    elif replica is not None and getattr(body, "replica", 0) is None:
+        body = replace(body, replica=replica)
+    return Call(context, {**call.params, "ref": ref}, query, body)
 
 
 async def _body(route: Route, request: web.Request) -> Any:

@@ -52,6 +52,7 @@ from swarmlet.model.backups import (
 from swarmlet.model.constraints import Constraint, parse_constraint
 from swarmlet.model.coordinators import CoordinatorList
 from swarmlet.model.deployment_view import DeploymentView, FetchLine
+from swarmlet.model.fleets import DeviceState, FleetView
 from swarmlet.model.objects import ObjectList, ObjectsRequest
 from swarmlet.model.pasted_file import PastedFile, TranslationView
 from swarmlet.model.problems import ProblemList
@@ -242,7 +243,9 @@ async def list_workloads(call: Call[None]) -> Listing[WorkloadRecord]:
     """``GET /v1/workloads``."""
     page, brief = call.query.page(paging.WORKLOADS), call.query.is_brief()
     hidden = frozenset() if call.query.flag("all") else FINISHED
-    return await status.listing(call.context, page, brief=brief, hidden=hidden)
+    return await status.listing(
+        call.context, page, brief=brief, hidden=hidden, node=call.query.get("node", "")[:255]
+    )
 
 
 async def get_workload(call: Call[None]) -> WorkloadView:
@@ -304,6 +307,25 @@ async def remove_app(call: Call[Nothing]) -> DeploymentView:
     from swarmlet.coordinator.control.deployments import app_lifecycle  # noqa: PLC0415 - rarely needed
 
     return await app_lifecycle.remove(call.context, call.params["name"][:255])
+
+
+async def get_fleet(call: Call[None]) -> FleetView:
+    """``GET /v1/fleets/{name}``."""
+    from swarmlet.coordinator.control.fleets import status as fleets  # noqa: PLC0415 - for fleets alone
+
+    words, limit = call.query.get("state", ""), call.query.number("limit", 0, paging.MOST_RECORDS * 100)
+    if unknown := {*filter(None, words.split(","))} - {"all", *DeviceState}:
+        raise invalid_request(
+            f"state is {min(unknown)[:40]!r}", f"use all, or some of {', '.join(DeviceState)}"
+        )
+    states = {
+        one for one in DeviceState if not {one, "all"}.isdisjoint(words.split(","))
+    } or fleets.NOT_RUNNING
+    limit, where = (
+        fleets.USUAL_LIMIT if limit is None else limit,
+        [one.text for one in _conditions(call.query)],
+    )
+    return await fleets.get(call.context, call.params["name"], states, limit, where)
 
 
 async def translate(call: Call[PastedFile]) -> TranslationView:

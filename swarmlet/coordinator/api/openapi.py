@@ -62,6 +62,12 @@ QUERIES: Final[dict[str, tuple[Object, str]]] = {
         "The maximum number of rows per page. If there are more, the response has `next`.",
     ),
     "node": (_TEXT, "The node to use, if several nodes share the host folder."),
+    "/v1/workloads node": (_TEXT, "List only what runs on this node, with its own services of each fleet."),
+    "/v1/fleets/{name} limit": (
+        _number(0, 100 * paging.MOST_RECORDS),
+        "The maximum number of devices to list.",
+    ),
+    "state": (_TEXT, "List the devices in these states, separated by commas, or `all`."),
     "offset": (_number(0, MOST_BYTES), "The position of this chunk in the file, in bytes."),
     "parts": (_FLAG, "Send incomplete lines immediately."),
     "people": (

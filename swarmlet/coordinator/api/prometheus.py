@@ -57,7 +57,7 @@ async def _count_nodes(services: Services, tally: Tally) -> None:
 
 async def _count_replicas(services: Services, tally: Tally) -> None:
     cluster, counted = services.cluster, 0
-    for row in list(cluster.workloads.values()):
+    for row in list(cluster.listed.values()):
         waits_for = prospect_of(cluster, row).waits_for if row.pending_reason and not row.stopping else None
         tally.add_workload(row, cluster.latest(row.workload_id), cluster.nodes, waits_for)
         tally.wanted += len(unplaced_on(cluster, row))

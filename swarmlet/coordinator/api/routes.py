@@ -34,11 +34,13 @@ from swarmlet.coordinator.control import (
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.contents import Download
 from swarmlet.coordinator.control.deployments import deploy
+from swarmlet.coordinator.control.fleets.places import Devices
 from swarmlet.coordinator.control.images import pushed
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.control.workloads import (
     interpreters,
     leased,
+    on_node,
     one_offs,
     outputs,
     scaling,
@@ -69,6 +71,7 @@ from swarmlet.model.brief_views import NodeRow, Page, TokenRow, WorkloadRow
 from swarmlet.model.coordinator_updates import PreparedView, ProgramList, ProgramRequest
 from swarmlet.model.coordinators import CoordinatorList, EnteredView, EnterRequest, LeadRequest, VoteRequest
 from swarmlet.model.deployment_view import DeploymentView
+from swarmlet.model.fleets import FleetView, NodeValuesView, PinRequest, VariablesRequest
 from swarmlet.model.folder_list import FolderList
 from swarmlet.model.node_updates import NodeUpdateRequest, NodeUpdateView
 from swarmlet.model.notifications import ReceiverList, ReceiverRequest, ReceiverView
@@ -188,6 +191,7 @@ class Route(NamedTuple):
         exec: Whether the route leads into replicas, which needs a right of its own.
         part: Whether the route is also for people who may use a part of the cluster: its operation has
             nothing but that part (``access/scopes.py``).
+        devices: Whether the name in its path may mean one device of a fleet, as ``kiosk@shop1`` does.
         tag: Its group in OpenAPI.
     """
 
@@ -201,10 +205,12 @@ class Route(NamedTuple):
     query: tuple[str, ...] = ()
     exec: bool = False
     part: bool = False
+    devices: Devices = Devices.ALL
     tag: str = ""
 
 
 _ADMIN, _OPERATOR, _VIEWER, _SCRAPER = Role.ADMIN, Role.OPERATOR, Role.VIEWER, Role.SCRAPER
+_ONE, _EITHER = Devices.ONE, Devices.EITHER
 
 #: The routes by their tags in OpenAPI.
 _BY_TAG: dict[str, tuple[Route, ...]] = {
@@ -284,9 +290,9 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
           "Let the hardware of a removed node join again", NodeView, Nothing),
     Route("POST", "/v1/nodes/{ref}/readmit", _ADMIN, Operation(nodes.readmit, "allow"),
           "Let a node renew its expired certificate", NodeView, ReadmitRequest),
-    Route("POST", "/v1/nodes/{ref}/rename", _ADMIN, Operation(nodes.rename, "name"),
+    Route("POST", "/v1/nodes/{ref}/rename", _ADMIN, Operation(nodes.rename),
           "Rename a node", RenamedView, RenameRequest),
-    Route("PATCH", "/v1/nodes/{ref}/labels", _OPERATOR, Operation(nodes.label, "labels"),
+    Route("PATCH", "/v1/nodes/{ref}/labels", _OPERATOR, Operation(nodes.label),
           "Set and remove labels of a node", NodeView, LabelsRequest),
     Route("POST", "/v1/nodes/{ref}/availability", _OPERATOR, handlers.set_availability,
           "Cordon, drain or activate a node", NodeView, AvailabilityRequest),
@@ -330,17 +336,18 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
   "workloads": (
     Route("GET", "/v1/workloads", _VIEWER, handlers.list_workloads,
           "List the workloads", WorkloadList | Page[WorkloadRow],
-          query=("after", "limit", "view", "all"), part=True),
+          query=("after", "limit", "view", "all", "node"), part=True),
     Route("GET", "/v1/workloads/{ref}", _VIEWER, handlers.get_workload,
-          "Show a workload", WorkloadView, query=("wait",), part=True),
+          "Show a workload", WorkloadView, query=("wait",), part=True, devices=_EITHER),
     Route("GET", "/v1/workloads/{ref}/logs", _VIEWER, handlers.logs,
           "Read the logs of one replica", bytes,
-          query=("follow", "tail", "replica", "previous"), part=True),
+          query=("follow", "tail", "replica", "previous"), part=True, devices=_ONE),
     Route("GET", "/v1/workloads/{ref}/lines", _VIEWER, handlers.lines,
           "Read the logs of all replicas, with timestamps", bytes,
-          query=("follow", "tail", "replica", "since", "parts"), part=True),
+          query=("follow", "tail", "replica", "since", "parts"), part=True, devices=_ONE),
     Route("GET", "/v1/workloads/{ref}/port", _OPERATOR, handlers.port,
-          "Connect to a port of a replica", Upgrade, query=("port", "replica"), exec=True, part=True),
+          "Connect to a port of a replica", Upgrade, query=("port", "replica"), exec=True, part=True,
+          devices=_ONE),
     Route("GET", "/v1/workloads/{ref}/worker", _OPERATOR, handlers.worker,
           "Connect to a replica of a workload that you started with `lease_s`", Upgrade,
           query=("replica",), part=True),
@@ -349,26 +356,28 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
     Route("GET", "/v1/usage", _VIEWER, Operation(usages.usage),
           "Measure the resource usage of all replicas", UsageList, part=True),
     Route("GET", "/v1/workloads/{ref}/usage", _VIEWER, Operation(usages.usage),
-          "Measure the resource usage of a workload's replicas", UsageList, part=True),
+          "Measure the resource usage of a workload's replicas", UsageList, part=True, devices=_EITHER),
     Route("GET", "/v1/workloads/{ref}/history", _VIEWER, handlers.workload_history,
-          "Read a service's past CPU and memory usage", WorkloadHistoryView, query=("span",), part=True),
+          "Read a service's past CPU and memory usage", WorkloadHistoryView, query=("span",), part=True,
+          devices=_EITHER),
     Route("POST", "/v1/workloads/{ref}/exec", _OPERATOR, Operation(streams.execute),
-          "Run a command in a replica", Upgrade, ExecRequest, exec=True, part=True),
+          "Run a command in a replica", Upgrade, ExecRequest, exec=True, part=True, devices=_ONE),
     Route("POST", "/v1/workloads/{ref}/one-off", _OPERATOR, Operation(one_offs.submit),
           "Create a one-off task that runs a command with a service's settings", WorkloadView, OneOffRequest,
-          exec=True, part=True),
+          exec=True, part=True, devices=_ONE),
     Route("POST", "/v1/workloads/{ref}/attach", _OPERATOR, Operation(streams.attach),
           "Start a one-off task and attach to it", Upgrade, AttachRequest, exec=True, part=True),
     Route("POST", "/v1/workloads/{ref}/files", _OPERATOR, Operation(streams.files),
-          "Copy files into a replica or out of it", Upgrade, FilesRequest, exec=True, part=True),
+          "Copy files into a replica or out of it", Upgrade, FilesRequest, exec=True, part=True,
+          devices=_ONE),
     Route("POST", "/v1/workloads/{ref}/outputs", _OPERATOR, Operation(outputs.download),
-          "Download the outputs of a finished task", Upgrade, OutputsRequest, part=True),
+          "Download the outputs of a finished task", Upgrade, OutputsRequest, part=True, devices=_ONE),
     Route("POST", "/v1/workloads", _OPERATOR, Operation(submissions.submit),
           "Create a workload", WorkloadView, SubmitRequest, part=True),
     Route("POST", "/v1/workloads/{ref}/scale", _OPERATOR, Operation(scaling.scale, "replicas"),
           "Set the number of replicas", WorkloadView, ScaleRequest, part=True),
-    Route("POST", "/v1/workloads/{ref}/restart", _OPERATOR, Operation(scaling.restart),
-          "Replace every replica with a new one", WorkloadView, Nothing, part=True),
+    Route("POST", "/v1/workloads/{ref}/restart", _OPERATOR, Operation(on_node.restart_workload),
+          "Replace every replica with a new one", WorkloadView, Nothing, part=True, devices=_EITHER),
     Route("POST", "/v1/workloads/{ref}/update", _OPERATOR, Operation(versions.steer, "action"),
           "Pause, resume or roll back an update", WorkloadView, SteerRequest, part=True),
     Route("GET", "/v1/workloads/{ref}/versions", _VIEWER, Operation(versions.listing),
@@ -378,11 +387,11 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
     Route("POST", "/v1/workloads/{ref}/migrate", _OPERATOR, Operation(scaling.migrate),
           "Move a replica to another node", WorkloadView, MigrateRequest, part=True),
     Route("POST", "/v1/workloads/{ref}/trigger", _OPERATOR, Operation(scaling.trigger),
-          "Run a scheduled or finished workload now", WorkloadView, Nothing, part=True),
+          "Run a scheduled or finished workload now", WorkloadView, Nothing, part=True, devices=_ONE),
     Route("POST", "/v1/workloads/{ref}/retry", _OPERATOR, Operation(submissions.retry),
-          "Run the failed tasks of a batch again", WorkloadView, Nothing, part=True),
-    Route("POST", "/v1/workloads/{ref}/stop", _OPERATOR, Operation(submissions.stop),
-          "Stop a workload", WorkloadView, Nothing, part=True),
+          "Run the failed tasks of a batch again", WorkloadView, Nothing, part=True, devices=_ONE),
+    Route("POST", "/v1/workloads/{ref}/stop", _OPERATOR, Operation(on_node.stop_workload),
+          "Stop a workload", WorkloadView, Nothing, part=True, devices=_EITHER),
     Route("POST", "/v1/workloads/{ref}/rebalance", _OPERATOR, Operation(scaling.rebalance),
           "Move one replica if another node suits it better", WorkloadView, Nothing),
     Route("POST", "/v1/interpreters", _OPERATOR, Operation(interpreters.listing),
@@ -392,7 +401,8 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
     Route("GET", "/v1/stream", _VIEWER, live.stream,
           "Watch lists and logs for changes", live.Live, query=("watch",), part=True),
     Route("GET", "/v1/workloads/{ref}/shell", _OPERATOR, live.shell,
-          "Open a shell in a replica, for a browser", live.Shell, query=("replica",), exec=True, part=True),
+          "Open a shell in a replica, for a browser", live.Shell, query=("replica",), exec=True, part=True,
+          devices=_ONE),
   ),
   "deployments": (
     Route("POST", "/v1/workloads/dry-run", _OPERATOR, Operation(deploy.try_workload),
@@ -406,12 +416,12 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
     Route("POST", "/v1/deployments/schedule", _OPERATOR, Operation("deployments.settings.schedule"),
           "Deploy only the backup schedule of an app", DeploymentView, DeployRequest),
     Route("POST", "/v1/applications/{name}/start", _OPERATOR, handlers.start_app,
-          "Start a stopped app", DeploymentView, Nothing, part=True),
+          "Start a stopped app", DeploymentView, Nothing, part=True, devices=_EITHER),
     Route("POST", "/v1/applications/{name}/stop", _OPERATOR, Operation("deployments.app_lifecycle.stop"),
-          "Stop all workloads of an app", DeploymentView, Nothing, part=True),
+          "Stop all workloads of an app", DeploymentView, Nothing, part=True, devices=_EITHER),
     Route("POST", "/v1/applications/{name}/restart", _OPERATOR,
           Operation("deployments.app_lifecycle.restart"),
-          "Restart all services of an app", DeploymentView, Nothing, part=True),
+          "Restart all services of an app", DeploymentView, Nothing, part=True, devices=_EITHER),
     Route("GET", "/v1/applications/{name}/revisions", _VIEWER,
           Operation("deployments.revision_lists.listing"),
           "List the last revisions of an app", RevisionList, part=True),
@@ -434,6 +444,27 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
           "Get an editable file that describes a workload", FileView, part=True),
     Route("PUT", "/v1/workloads/{ref}/file", _OPERATOR, Operation("deployments.editing.keep"),
           "Save the file that a workload was deployed from", View, KeptFile),
+  ),
+  "fleets": (
+    Route("GET", "/v1/fleets/{name}", _VIEWER, handlers.get_fleet,
+          "Show the rollout and the devices of a fleet", FleetView, query=("state", "limit", "where"),
+          part=True),
+    Route("POST", "/v1/fleets/{name}/pause", _OPERATOR, Operation("fleets.steering.pause"),
+          "Pause the rollout of a fleet", FleetView, Nothing),
+    Route("POST", "/v1/fleets/{name}/resume", _OPERATOR, Operation("fleets.steering.resume"),
+          "Let the rollout of a fleet reach all devices", FleetView, Nothing),
+    Route("PUT", "/v1/fleets/{name}/pins/{ref}", _OPERATOR, Operation("fleets.steering.pin"),
+          "Keep one device of a fleet at a revision", FleetView, PinRequest),
+    Route("DELETE", "/v1/fleets/{name}/pins/{ref}", _OPERATOR, Operation("fleets.steering.unpin"),
+          "Let a pinned device follow its fleet again", FleetView, Nothing),
+    Route("GET", "/v1/nodes/{ref}/values", _VIEWER, Operation("fleets.values.get"),
+          "Show the variables and the fleets of a node", NodeValuesView, part=True),
+    Route("PATCH", "/v1/nodes/{ref}/variables", _OPERATOR, Operation("fleets.values.put"),
+          "Set and remove variables of a node", NodeValuesView, VariablesRequest, part=True),
+    Route("PUT", "/v1/nodes/{ref}/secrets/{name}", _ADMIN, Operation("fleets.values.put_secret"),
+          "Give a node its own value of a secret", NodeValuesView, SecretRequest),
+    Route("DELETE", "/v1/nodes/{ref}/secrets/{name}", _ADMIN, Operation("fleets.values.remove_secret"),
+          "Remove a node's own value of a secret", NodeValuesView, Nothing),
   ),
   "namespaces": (
     Route("GET", "/v1/namespaces/{name}/objects", _OPERATOR, handlers.list_objects,

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from swarmlet.model.fleets import FleetSettings
 from swarmlet.model.records import InstanceId, VersionRecord
 from swarmlet.model.requests import AppSource
 
@@ -90,6 +91,152 @@ class Setback(msgspec.Struct, frozen=True):
     at_ms: int
 
 
+class FleetRollout(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The way of a fleet's last change to its devices.
+
+    Attributes:
+        number: Grows with each change. Devices are counted and tried afresh for each number.
+        target: What the devices should run, which is the target of the fleet's pattern.
+        before: What the fleet goes back to if too many devices fail.
+        canary: The conditions for the only devices that may get ``target``.
+        is_paused: Whether a user holds it.
+        failure: Why no further device is changed.
+        ended_ms: When it succeeded. A device that is admitted later reverts no other.
+        reverted: The revision that it takes back.
+        why_reverted: How that has failed.
+    """
+
+    number: int = 0
+    target: Target = Target()
+    before: Target = Target()
+    canary: tuple[str, ...] = ()
+    is_paused: bool = False
+    failure: str = ""
+    ended_ms: int = 0
+    reverted: int = 0
+    why_reverted: str = ""
+
+
+class Fleet(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What an app records if each matching node runs all of it.
+
+    Attributes:
+        settings: What its file says.
+        current: The last target whose rollout has succeeded.
+        rollout: Its last change.
+        restarts: How often each service was restarted on all devices.
+        secrets: The version of each secret of the cluster that one of its revisions uses.
+        left_jobs: For each job that has left the app, the last revision that had it.
+        keeps: The services whose new images may have converted their data before a rollout was taken back.
+    """
+
+    settings: FleetSettings
+    current: Target = Target()
+    rollout: FleetRollout = FleetRollout()
+    restarts: dict[str, int] = {}
+    secrets: dict[str, int] = {}
+    left_jobs: dict[str, Target] = {}
+    keeps: tuple[str, ...] = ()
+
+
+class Order(msgspec.Struct, frozen=True, omit_defaults=True):
+    """All that decides what a device runs. A device that has got an equal one needs no change.
+
+    Attributes:
+        target: Its definitions.
+        shared: A digest of the fleet's replicas, secrets and stopped services, as far as they concern it.
+        own: A digest of the versions of the device's variables and secrets that it uses.
+        restarts: Those of the fleet.
+    """
+
+    target: Target = Target()
+    shared: str = ""
+    own: str = ""
+    restarts: dict[str, int] = {}
+
+
+class Attempt(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The last change of a device.
+
+    Attributes:
+        at_ms: When it began.
+        before: What the device had got until then.
+        rollout: The number of the rollout that has admitted it; 0 for a change of this device alone.
+        is_open: Whether it has yet to be judged.
+        was_failing: Whether the device did not work before it.
+    """
+
+    at_ms: int
+    before: Order = Order()
+    rollout: int = 0
+    is_open: bool = True
+    was_failing: bool = False
+
+
+class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
+    """An order that has failed on a device, and is not given again before the next rollout.
+
+    Attributes:
+        order: That order.
+        rollout: The number that the fleet's rollout had.
+        at_ms: When the device was given it.
+        reason: Why it has failed.
+        culprit: The service that did; empty if the device has lost its connection.
+        counts: Whether it counts against the rollout.
+        may_retry: Whether it is given once more, because only the connection was lost.
+    """
+
+    order: Order
+    rollout: int
+    at_ms: int
+    reason: str
+    culprit: str = ""
+    counts: bool = False
+    may_retry: bool = False
+
+
+class Exchange(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Assignments that a device exchanges in one step, until they are judged.
+
+    Attributes:
+        at_ms: When they were sent; the node knows the exchange by it.
+        starts: The ids of the new ones.
+        ends: The ids of those that they replace.
+        keeps: Those of ``starts`` whose new images may convert data, and which a fallback leaves running.
+        patience_s: Seconds after which a device without a connection falls back; 0 if it never does.
+    """
+
+    at_ms: int
+    starts: tuple[str, ...] = ()
+    ends: tuple[str, ...] = ()
+    keeps: tuple[str, ...] = ()
+    patience_s: float = 0
+
+
+class Device(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What an instance records if it belongs to one node of a fleet.
+
+    Attributes:
+        node_uid: That node; a replacement takes its place.
+        serial: Grows with each change, so that a decision about an earlier state is refused.
+        pin: What it runs, whatever the rest of the fleet does.
+        given: What its workloads were made from.
+        idle: The services that its fleet has stopped on it. Any other stopped one was stopped by a user.
+        attempt: Its last change.
+        exchange: The assignments that it is exchanging.
+        failures: The last two orders that have failed.
+    """
+
+    node_uid: str
+    serial: int = 0
+    pin: Target | None = None
+    given: Order = Order()
+    idle: tuple[str, ...] = ()
+    attempt: Attempt | None = None
+    exchange: Exchange | None = None
+    failures: tuple[Failure, ...] = ()
+
+
 class App(msgspec.Struct, frozen=True):
     """An app, for as long as it has a workload or data.
 
@@ -100,6 +247,7 @@ class App(msgspec.Struct, frozen=True):
         source: The project that it was last deployed from, if the client knew one.
         revisions: Those that are offered, the oldest first.
         previous: What ``rollback`` returns to.
+        fleet: Set if each matching node runs all of it.
     """
 
     app_id: str
@@ -108,10 +256,14 @@ class App(msgspec.Struct, frozen=True):
     source: AppSource | None = None
     revisions: tuple[Revision, ...] = ()
     previous: Target | None = None
+    fleet: Fleet | None = None
 
 
 class Instance(msgspec.Struct, frozen=True):
     """One copy of an app, with workloads and data of its own. An ordinary app has one.
+
+    A fleet has one for each device, and a *pattern*. That one is deployed, rolled back and stopped as an
+    ordinary app is, but runs nowhere: the devices follow it.
 
     Attributes:
         instance_id: The first instance of an app has the app's id.
@@ -127,6 +279,7 @@ class Instance(msgspec.Struct, frozen=True):
         keeps_schedule: Whether its backup schedule was set by itself, so that a file without one leaves it.
         pulls: When it pulls its images; ``None`` until a deployment says so, and its workloads then tell.
         setback: Why its last deployment failed, if none of its present workloads can tell.
+        device: Set if it belongs to one node of a fleet.
     """
 
     instance_id: InstanceId
@@ -141,6 +294,7 @@ class Instance(msgspec.Struct, frozen=True):
     keeps_schedule: bool = False
     pulls: PullSchedule | None = None
     setback: Setback | None = None
+    device: Device | None = None
 
 
 class Purpose(enum.StrEnum):

@@ -182,6 +182,10 @@ class Jobs:
             if job.is_holding and job.view.id != _id_of(key):
                 raise _describe_busy(job)
 
+    def name_locking(self, lock: str) -> str:
+        """Return the name of the operation that has a lock now; an empty text if none has."""
+        return next((job.view.name for job in self._list_locking({lock})), "")
+
     def _list_locking(self, locks: AbstractSet[str]) -> list[Job]:
         return [job for job in self._jobs.values() if not (job.view.ended or job.locks.isdisjoint(locks))]
 

@@ -11,6 +11,9 @@ from swarmlet.coordinator.apps.records import (
     Aim,
     App,
     DefinitionKey,
+    Device,
+    Fleet,
+    FleetRollout,
     Instance,
     Purpose,
     Revision,
@@ -62,12 +65,12 @@ def compare(before: Target, after: Target) -> dict[str, int]:
 
 
 def retarget(app: App, instance: Instance, aim: Aim, applied: Applied) -> tuple[App, Instance]:
-    """Return the records after a command."""
+    """Return the records after a command. Only the instance counts if it is that of a device."""
     number = app.revisions[-1].target.revision + 1 if app.revisions else 1
     changes = dict.fromkeys(applied.dropped, 0) | dict.fromkeys(applied.defined, number)
     start = aim.target or instance.target
-    target = overlay(start, changes)
-    if target != start or (target.services and not target.revision):
+    target = start if instance.device else overlay(start, changes)
+    if target != start or (target.services and not target.revision and not instance.device):
         target = replace(target, revision=number)
         revisions = (*app.revisions, Revision(target, applied.at_ms, applied.actor))
         app = replace(app, revisions=revisions[-MOST_REVISIONS:])
@@ -141,7 +144,14 @@ def _end_trial(app: App, instance: Instance, aim: Aim, at_ms: int) -> tuple[App,
 def end_app(app: App, instance: Instance) -> tuple[App, Instance]:
     """Return the records of a removed app. What its jobs have done stays true of its data."""
     removed = replace(instance, target=Target(), trials=(), versions={}, abandoned=(), setback=None)
-    return replace(app, revisions=(), previous=None), replace(removed, keeps_schedule=False, pulls=None)
+    device = instance.device and Device(
+        instance.device.node_uid, instance.device.serial, exchange=instance.device.exchange
+    )
+    fleet = app.fleet and Fleet(app.fleet.settings, rollout=FleetRollout(app.fleet.rollout.number + 1))
+    return (
+        replace(app, revisions=(), previous=None, fleet=fleet),
+        replace(removed, keeps_schedule=False, pulls=None, device=device),
+    )
 
 
 def find_definition_of(instance: Instance, row: WorkloadRecord, version: int | None) -> int:
@@ -187,11 +197,18 @@ def record_success(instance: Instance, row: WorkloadRecord) -> Instance:
     return replace(instance, done=instance.done | {job: row.workload_id}, abandoned=abandoned)
 
 
+def list_keys(app_id: str, target: Target | None) -> list[DefinitionKey]:
+    """Return the keys of the definitions in a target."""
+    return [DefinitionKey(app_id, *pair) for pair in target.services.items()] if target else []
+
+
 def list_needed(app: App, instances: Iterable[Instance]) -> set[DefinitionKey]:
     """Return the definitions that an app offers, or that one of its instances has or can go back to."""
     targets = [app.previous, *(revision.target for revision in app.revisions)]
+    targets += (app.fleet.current, app.fleet.rollout.before) if app.fleet else ()
     pairs = set[tuple[str, int]]()
     for instance in instances:
+        targets += (instance.device.pin, instance.device.given.target) if instance.device else ()
         targets += (
             instance.target,
             *(one for trial in instance.trials for one in (trial.good, trial.previous)),

@@ -80,7 +80,7 @@ async def rotate_key(context: Context) -> KeyView:
             at_ms=services.clock.wall_ms(), actor=context.actor, key=context.key, intent=context.intent()
         )
     )
-    workloads = (row for row in services.cluster.workloads.values() if not row.stopping)
+    workloads = (row for row in services.cluster.listed.values() if not row.stopping)
     return KeyView(
         secrets=tuple(dict.fromkeys(record.name for record in await context.reader.read(queries.secrets))),
         workloads=tuple(sorted({row.spec.full_name for row in workloads if row.env is not None})),

@@ -194,6 +194,8 @@ class Context:
         reader: Reads the store.
         writer: Takes every command of the operation.
         key: The idempotency key, made unique to the sender and the route; empty for reads.
+        widen: Returns the context of the whole cluster for a restricted sender, once a device of their own is
+            known to be the subject.
     """
 
     services: Services
@@ -201,6 +203,7 @@ class Context:
     reader: Reader
     writer: Writer
     key: str = ""
+    widen: Callable[[], Context] | None = None
 
     @classmethod
     def of_coordinator(cls, services: Services, role: Role) -> Context:

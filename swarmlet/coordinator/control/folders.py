@@ -18,7 +18,7 @@ async def listing(context: Context) -> FolderList:
             if lent.path:
                 nodes[lent.name, lent.path, bool(lent.read_only)].append(node.name)
     apps: defaultdict[str, set[str]] = defaultdict(set)
-    for row in cluster.workloads.values() if nodes else ():
+    for row in cluster.listed.values() if nodes else ():
         for folder in row.spec.folders or ():
             if folder.host_path:
                 apps[folder.host_path].add(row.spec.app)

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from swarmlet.coordinator.control.context import Context
-from swarmlet.coordinator.state.instances import list_members
+from swarmlet.coordinator.state.devices import DeviceView, view_device
+from swarmlet.coordinator.state.instances import find_latest, list_members
 from swarmlet.coordinator.state.names import meant, shown_name
 from swarmlet.coordinator.store import queries
-from swarmlet.errors import Code, NotFoundError, error
+from swarmlet.errors import Code, NotFoundError, error, invalid_request
+from swarmlet.model.fleets import AT_NODE
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import few
 from swarmlet.model.records import NodeRecord, TokenRecord, WorkloadRecord
@@ -93,7 +95,11 @@ def member_named(context: Context, reference: str) -> NodeRecord:
     Raises:
         SwarmletError: ``SWL-605``, ``SWL-606``.
     """
-    rows = {uid: row for uid, row in context.services.cluster.nodes.items() if row.state not in PAST}
+    cluster = context.services.cluster
+    for uid in cluster.roster.uids((reference, -1, ""), 1):
+        if cluster.nodes[uid].name == reference and cluster.nodes[uid].state not in PAST:
+            return cluster.nodes[uid]
+    rows = {uid: row for uid, row in cluster.nodes.items() if row.state not in PAST}
     return rows[resolve(reference, [_named(row) for row in rows.values()], Code.NODE_NOT_FOUND)]
 
 
@@ -106,6 +112,8 @@ def workload(context: Context, reference: str) -> WorkloadRecord:
     cluster = context.services.cluster
     if reference in cluster.workloads:
         return cluster.workloads[reference]
+    if AT_NODE in reference:
+        return _on_device(context, *reference.rsplit(AT_NODE, 1))
     exact = meant(cluster, reference)
     if len(exact) == 1:
         return exact[0]
@@ -113,14 +121,14 @@ def workload(context: Context, reference: str) -> WorkloadRecord:
         names = [row.spec.full_name for row in exact]
         raise error(Code.AMBIGUOUS, name=reference, matches=few(sorted(names), _SHOWN))
     newest: dict[str, WorkloadRecord] = {}
-    for row in cluster.workloads.values():
+    for row in cluster.listed.values():
         # A name is free again once its workload is over, so several may have had it.
         other = newest.get(row.spec.name)
         if other is None or row.created_ms >= other.created_ms:
             newest[row.spec.name] = row
     named = [
         Named(row.workload_id, shown_name(cluster, row.spec), newest[row.spec.name] is row)
-        for row in cluster.workloads.values()
+        for row in cluster.listed.values()
     ]
     if services := list_members(cluster, cluster.apps.find_instance(reference)):
         # The name of an app is no prefix of ``app/service``: it would mean some of its services by chance.
@@ -130,6 +138,38 @@ def workload(context: Context, reference: str) -> WorkloadRecord:
             hint = f"{reference} is an app; name one of its services: {choices}"
             raise error(Code.WORKLOAD_NOT_FOUND, name=reference, app=reference, instead=hint)
     return cluster.workloads[resolve(reference, named, Code.WORKLOAD_NOT_FOUND)]
+
+
+def _on_device(context: Context, reference: str, node_name: str) -> WorkloadRecord:
+    """Return the workload of a fleet's service on one node; any other workload is the same on all nodes."""
+    named = workload(context, reference)
+    if not named.fleet_role:
+        member_named(context, node_name)
+        return named
+    spec = named.spec
+    view = device(context, spec.app or spec.name, node_name)
+    if row := find_latest(view, view.instance.instance_id, spec.own_name):
+        return row
+    hint = f"to see why, run  stratoswarm update status {spec.app}"
+    raise error(Code.WORKLOAD_NOT_FOUND, name=f"{spec.full_name} on {view.node.name}", instead=hint)
+
+
+def device(context: Context, app: str, node_name: str) -> DeviceView:
+    """Return the view of a member that is, or was, a device of a fleet.
+
+    Raises:
+        SwarmletError: ``SWL-605``, ``SWL-606``; ``SWL-608``: the app is no fleet, or the node not one of it.
+    """
+    cluster, row = context.services.cluster, member_named(context, node_name)
+    fleet = cluster.apps.find_fleet(app)
+    if fleet is None or not cluster.names.of_app(app):  # a restricted user may not know it
+        raise invalid_request(
+            f"{app[:63]} is not a fleet, so it has no copy on each node", "leave the node out"
+        )
+    if view := view_device(cluster, app, row.node_uid):
+        return view
+    detail = f"{row.name} is not a device of {app}, which runs where {', '.join(fleet.settings.where)}"
+    raise invalid_request(detail, f"stratoswarm update status {app} --all")
 
 
 def last_replica(context: Context, reference: str) -> int | None:

@@ -11,7 +11,7 @@ from swarmlet.coordinator.control.access.privileged_apps import refuse_privilege
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.applications import pool_of
 from swarmlet.coordinator.control.transfers import record
-from swarmlet.coordinator.control.workloads.scaling import replica_to_move
+from swarmlet.coordinator.control.workloads.scaling import refuse_fleet, replica_to_move
 from swarmlet.coordinator.store.commands import SetAvailability
 from swarmlet.coordinator.transfers import move_plans
 from swarmlet.coordinator.transfers.application_lookup import (
@@ -71,6 +71,7 @@ async def run(context: Context, plan: Task, job: Job) -> None:
 def _requested_units(context: Context, request: MoveRequest, target: NodeRecord) -> list[Unit]:
     cluster = context.services.cluster
     application = application_named(cluster, to_node_name(request.workload) or "")
+    refuse_fleet(application.workloads[0] if application else lookup.workload(context, request.workload))
     if application and any(row.stopping for row in application.workloads):
         name = application.name
         hint = (

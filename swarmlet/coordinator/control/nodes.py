@@ -11,12 +11,14 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control import lookup, paging, volumes
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.fleets.checks import refuse_leaving
 from swarmlet.coordinator.control.listing import Listing, Next
 from swarmlet.coordinator.control.paging import RequestedPage
 from swarmlet.coordinator.feasibility.filters import unmet
 from swarmlet.coordinator.feasibility.user_scopes import key_of
 from swarmlet.coordinator.joining.node_replacement import naming
 from swarmlet.coordinator.joining.token_claims import capability
+from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import (
@@ -41,6 +43,7 @@ from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.membership import PAST, Availability, NodeState
 from swarmlet.model.names import is_node_name, to_node_name
 from swarmlet.model.records import NodeRecord
+from swarmlet.model.requests import LabelsRequest, RenameRequest
 from swarmlet.model.spec import Mode
 from swarmlet.model.views import (
     NodeList,
@@ -172,6 +175,7 @@ async def remove(context: Context, ref: str, *, block: bool, leave_volumes: bool
             f"  stratoswarm nodes recover {row.name}"
         )
     await volumes.leave(context, row, hint, agreed=leave_volumes)
+    shared = _list_shared_secrets(context.services.cluster, row)
     await context.writer.apply(
         RemoveNode(
             at_ms=context.now_ms(),
@@ -182,7 +186,15 @@ async def remove(context: Context, ref: str, *, block: bool, leave_volumes: bool
         )
     )
     current = await context.reader.read(queries.node, row.node_uid)
-    return show_node(context, current or row)
+    return replace(show_node(context, current or row), shared_secrets=shared or UNSET)
+
+
+def _list_shared_secrets(cluster: ClusterState, node: NodeRecord) -> tuple[str, ...]:
+    """Return the secrets of the cluster that a node may have: those of its present and past replicas."""
+    records = (*cluster.live_on(node.node_uid), *cluster.ended_on(node.node_uid))
+    specs = (cluster.version(one.workload_id, one.version).spec for one in records)
+    held = {one for spec in specs for one in spec.secrets}
+    return tuple(sorted({one.name for one in held if node.values.secrets.get(one.name) != one.version}))
 
 
 async def allow_hardware(context: Context, ref: str) -> NodeView:
@@ -210,8 +222,9 @@ async def readmit(context: Context, ref: str, capabilities: tuple[str, ...]) -> 
     return show_node(context, context.services.cluster.nodes[row.node_uid])
 
 
-async def label(context: Context, ref: str, labels: dict[str, str | None]) -> NodeView:
+async def label(context: Context, ref: str, request: LabelsRequest) -> NodeView:
     """Set and remove labels of a node; only administrators set labels that limit who may use it."""
+    labels = request.labels
     scope_labels = {
         key_of(principal.scope)
         for principal in context.services.cluster.people.everybody()
@@ -223,6 +236,9 @@ async def label(context: Context, ref: str, labels: dict[str, str | None]) -> No
     if LONG_LEASE in labels:
         hint = f"to switch low-data mode: stratoswarm nodes label {row.name} {LOW_DATA}=true  or  =false"
         raise invalid_request(f"the label {LONG_LEASE} is managed by the coordinator", hint)
+    if not request.stop_apps:
+        changed = {key: value for key, value in {**row.labels, **labels}.items() if value is not None}
+        refuse_leaving(context.services.cluster, row, replace(row, labels=changed))
     await context.writer.apply(
         LabelNode(
             at_ms=context.now_ms(), actor=context.actor, key=context.key, node_uid=row.node_uid, labels=labels
@@ -261,12 +277,14 @@ async def set_availability(
     return show_node(context, context.services.cluster.nodes[row.node_uid])
 
 
-async def rename(context: Context, ref: str, name: str) -> RenamedView:
+async def rename(context: Context, ref: str, request: RenameRequest) -> RenamedView:
     """Give a node another name."""
-    services, node = context.services, await lookup.member(context, ref)
+    services, node, name = context.services, await lookup.member(context, ref), request.name
     if not is_node_name(name):
         detail = f"{name!r} is not a valid node name: use lowercase letters, digits and inner hyphens"
         raise invalid_request(detail, f"stratoswarm nodes rename {node.name} {to_node_name(name) or 'NAME'}")
+    if not request.stop_apps:
+        refuse_leaving(services.cluster, node, replace(node, name=name))
     await context.writer.apply(
         RenameNode(
             at_ms=services.clock.wall_ms(),

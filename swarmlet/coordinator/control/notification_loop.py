@@ -86,7 +86,7 @@ class NotificationLoop:
         unproven = {one.workload.name for one in stranded if not one.workload.running}
         told = self._notices.told.values() if self._notices else ()
         watched = {subject for notice in told for subject, _ in notice.symptoms.values()}
-        for row in cluster.workloads.values():
+        for row in cluster.listed.values():
             if not row.stopping and (name := row.spec.full_name) in watched:
                 present.add(name)
                 # A schedule starts at each run, and its problem lasts until one succeeds anyway.

@@ -19,6 +19,7 @@ from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.commands import DismissProblem, ExpireDismissals
 from swarmlet.coordinator.views.problems import full_disks, of_workloads, symptoms
 from swarmlet.coordinator.views.problems.causes import Problem, join_knock_ons, problems
+from swarmlet.coordinator.views.problems.of_fleets import of_fleets
 from swarmlet.errors import SwarmletError, invalid_request
 from swarmlet.model.brief_views import NodeRow
 from swarmlet.model.names import few
@@ -155,9 +156,9 @@ def _with_address(one: symptoms.Symptom, known: KnownAddress) -> symptoms.Sympto
 async def _of_workloads(context: Context) -> list[_Found]:
     services, cluster = context.services, context.services.cluster
     reasons, counted = Reasons(cluster, services.planning), 0
-    found: list[_Found] = [*of_workloads.of_setbacks(cluster)]
-    for workload_id in list(cluster.workloads):
-        if (row := cluster.workloads.get(workload_id)) is None or row.stopping:
+    found: list[_Found] = [*of_workloads.of_setbacks(cluster), *of_fleets(cluster)]
+    for workload_id in list(cluster.listed):
+        if (row := cluster.workloads.get(workload_id)) is None or row.stopping or row.is_pattern:
             continue
         row = reasons.explained(row)
         status, now_ms = status_of(services, row), context.now_ms()

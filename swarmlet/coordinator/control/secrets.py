@@ -23,6 +23,8 @@ from swarmlet.model.spec import CALLED, REGISTRY, Secret, Step
 from swarmlet.model.uploads import SecretList, SecretView
 from swarmlet.model.workload import WorkloadSpec
 
+#: The version in a fleet's pattern of a secret that the cluster lacks, since each device may have its own.
+ON_DEVICES = 1
 #: A registry in the name of an image, with the registry's port if it has one.
 _HOST = r"\A[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?(:[0-9]{1,5})?\Z"
 
@@ -46,13 +48,13 @@ async def put(context: Context, name: str, request: SecretRequest) -> SecretView
         detail = f"the registry login for {host} must be a single line in the form  USER:PASSWORD"
         raise invalid_request(detail, f"to enter the value at a prompt, run  stratoswarm secret set {name}")
     record = await context.reader.read(queries.secret, name)
-    is_same = record is not None and _is_same(context, record, request.value)
+    is_same = record is not None and is_same_value(context, record, request.value)
     if record is None and request.dry_run:
         return SecretView(name=name, set_ms=0, set_by="", used_by=())
     if request.dry_run or (is_same and not request.update):
         return replace(await _read_view(context, name), is_same=is_same)
     if record is None or not is_same:
-        record = next_version(context, name, request.value, record)
+        record = await make_version(context, name, request.value)
     result = await context.writer.apply(
         SetSecret(
             at_ms=now_ms,
@@ -77,13 +79,19 @@ def _is_login(value: bytes) -> bool:
     return bool(user and password) and not {*b"\r\n\0"} & {*user, *password}
 
 
+async def make_version(context: Context, name: str, value: bytes) -> SecretRecord:
+    """Return the record of a secret's new value, whose version neither the cluster nor any node has had."""
+    last = await context.reader.read(queries.last_secret_version, name)
+    return next_version(context, name, value, SecretRecord(name, last, b"", ""))
+
+
 def next_version(context: Context, name: str, value: bytes, before: SecretRecord | None) -> SecretRecord:
     """Return the record of a secret with a new value, which is sealed."""
     version = max(context.now_ms(), before.version + 1 if before else 0)
     return SecretRecord(name, version, context.services.keys.seal(value, "secret", name), context.actor)
 
 
-def _is_same(context: Context, record: SecretRecord, value: bytes) -> bool:
+def is_same_value(context: Context, record: SecretRecord, value: bytes) -> bool:
     """Return whether a secret has this value already: setting the same value again causes no update."""
     try:
         return hmac.compare_digest(context.services.keys.unseal(record.value, "secret", record.name), value)
@@ -127,10 +135,10 @@ async def with_secrets(
     names = [secret.name for secret in spec.secrets if not secret.name.startswith(REGISTRY)]
     records = [(name, await reader.read(queries.secret, name)) for name in names]
     for name, record in records:
-        if record is None and name not in renewed:
+        if record is None and name not in renewed and Secret(name, ON_DEVICES) not in spec.secrets:
             raise error(Code.SECRET_UNKNOWN, name=name)
     secrets = [
-        Secret(name, now_ms if record is None or name in renewed else record.version)
+        Secret(name, now_ms if name in renewed else record.version if record else ON_DEVICES)
         for name, record in records
     ]
     users: tuple[WorkloadSpec | Step, ...] = (spec, *(spec.before or ()))

@@ -8,6 +8,7 @@ from swarmlet.coordinator.apps.operations import Claim, OperationKind
 from swarmlet.coordinator.apps.runner import Job
 from swarmlet.coordinator.control import lookup, operations
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.fleets import places
 from swarmlet.coordinator.control.workloads.streams import Upgrade
 from swarmlet.coordinator.store.backup_records import BACKUP, INTO_FOLDER
 from swarmlet.coordinator.store.work_commands import EnterReplica
@@ -66,11 +67,15 @@ async def cancel(context: Context, job_id: str) -> TransferList:
     return TransferList(items=(job.view,))
 
 
-def _application(context: Context, reference: str) -> Application:
-    """Return what to back up: the application with this name, or else that of the workload with it."""
+def _enter(context: Context, reference: str) -> tuple[Context, Application]:
+    """Return what to back up, and where: the application with this name, or that of the workload with it."""
+    context, reference = places.enter_for_data(context, reference)
     cluster = context.services.cluster
     named = application_named(cluster, reference) or application_named(cluster, to_node_name(reference) or "")
-    return for_backup(cluster, named or application_of(cluster, lookup.workload(context, reference)))
+    application = named or application_of(cluster, lookup.workload(context, reference))
+    if (row := application.workloads[0]).fleet_role and not application.place:
+        return _enter(context, row.spec.app)
+    return context, for_backup(cluster, application)
 
 
 # ---- backups
@@ -79,7 +84,7 @@ def _application(context: Context, reference: str) -> Application:
 async def backup_plan(context: Context, ref: str) -> BackupPlan:
     """Return who sends the parts of an application's backup."""
     await context.services.transfers.await_nodes()
-    application = _application(context, ref)
+    context, application = _enter(context, ref)
     context.services.transfers.jobs.refuse_busy(Claim.of_rows(application.workloads))
     sources = tuple(backups.senders(_steps(context), application))
     now_ms, warnings = (
@@ -101,7 +106,7 @@ async def backup_plan(context: Context, ref: str) -> BackupPlan:
 
 async def export(context: Context, ref: str, source: str) -> Upgrade:
     """Join the caller with one sender, by ``transfer/messages.py``."""
-    application = _application(context, ref)
+    context, application = _enter(context, ref)
     sender = backups.senders(_steps(context), application).get(source)
     if sender is None:
         detail = f"{source} no longer has a volume of {application.name}"
@@ -112,8 +117,9 @@ async def export(context: Context, ref: str, source: str) -> Upgrade:
 
 async def backed_up(context: Context, ref: str, request: BackedUpRequest) -> TransferList:
     """Record that the caller has a whole backup."""
+    context, application = _enter(context, ref)
     await backups.mark_backed_up(
-        _steps(context), _application(context, ref), request.made_ms, Verified() if request.verified else None
+        _steps(context), application, request.made_ms, Verified() if request.verified else None
     )
     return TransferList(items=())
 
@@ -122,7 +128,7 @@ async def back_up(context: Context, ref: str, request: BackupRequest) -> Transfe
     """Begin a backup into a folder that a node lends."""
     if repeated := await operations.find_repeated(context):
         return repeated
-    application = _application(context, ref)
+    context, application = _enter(context, ref)
     lender = backups.lender_of(context.services.cluster, request)
     await record(context, application.name, INTO_FOLDER + request.folder, lender.name)
     name, claim = f"the backup of {application.title}", Claim.of_rows(application.workloads)
@@ -131,7 +137,8 @@ async def back_up(context: Context, ref: str, request: BackupRequest) -> Transfe
 
 async def run(context: Context, task: Task, job: Job) -> None:
     """Write a backup into a folder."""
-    await backups.back_up(_steps(context), _application(context, task.ref), task.request, job)
+    context, application = _enter(context, task.ref)
+    await backups.back_up(_steps(context), application, task.request, job)
 
 
 # ---- the streams of a restore that a client sends

@@ -18,7 +18,7 @@ from swarmlet.coordinator.state.lost_volumes import Loss, error_of, losses, outd
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import known_on, volumes_of
-from swarmlet.coordinator.state.volume_owners import find_user, name_user, name_volume
+from swarmlet.coordinator.state.volume_owners import find_user, name_backed_up, name_user, name_volume
 from swarmlet.coordinator.store.work_commands import EnterReplica, Steer, SteerWorkload
 from swarmlet.coordinator.transfers import missing_backups
 from swarmlet.coordinator.transfers.application_lookup import backup_name_of
@@ -53,7 +53,7 @@ async def ask_nodes(context: Context, *meanwhile: Awaitable[None]) -> VolumeList
     # A node reports a new volume within seconds; a workload that runs there shows the volume at once.
     running_on = {
         record.node_uid
-        for row in cluster.workloads.values()
+        for row in cluster.listed.values()
         if row.spec.keeps_volumes
         for record in cluster.latest(row.workload_id).values()
     }
@@ -192,7 +192,7 @@ def _view(cluster: ClusterState, node: NodeRecord, kept: Kept, users: Collection
     app, service = (owner.app, owner.own_name) if owner and owner.app else ("", "")
     backup_node = backup_node_state(cluster, kept)
     is_removed = backup_node in PAST
-    backup_name = backup_name_of(app) if app else kept.workload
+    backup_name = backup_name_of(name_backed_up(cluster, node, kept.key))
     backup = find_last_backup(backup_name, kept)
     is_missing = backup in cluster.missing_backups
     return VolumeView(
@@ -269,6 +269,7 @@ def _declared(cluster: ClusterState, node: NodeRecord) -> list[Key]:
     specs = (
         (cluster.version(record.workload_id, record.version).spec, record.replica)
         for record in cluster.live_on(node.node_uid)
+        if not cluster.workloads[record.workload_id].is_on_device
     )
     owners = {
         (spec.name, replica)

@@ -64,7 +64,9 @@ def consequences(cluster: ClusterState, node: NodeRecord) -> Iterator[str]:
     needed = (volume for volume in known_on(node) if not is_leftover(cluster, node.node_uid, volume.key))
     if volumes := sorted({name_volume(cluster, volume.key) for volume in needed}):
         way = "to restore a backup afterwards, run  stratoswarm volume restore FILE"
-        if node.state is NodeState.READY:
+        if cluster.apps.list_on_node(node.node_uid):
+            way = f"to restore their backups afterwards, run  stratoswarm nodes recover {node.name}"
+        elif node.state is NodeState.READY:
             way = "to save them first:  stratoswarm volume backup APP"
             if not any(is_of_daemon(cluster, volume.key) for volume in known_on(node)):  # those never move
                 way += f"  or  stratoswarm nodes drain {node.name}"
@@ -86,7 +88,7 @@ def consequences(cluster: ClusterState, node: NodeRecord) -> Iterator[str]:
 
 def naming(cluster: ClusterState, before: NodeRecord, after: NodeRecord) -> list[str]:
     """Return the workloads for which a node is another one after a change of its name or id."""
-    specs = (workload.spec for workload in cluster.workloads.values() if not workload.stopping)
+    specs = (workload.spec for workload in cluster.listed.values() if not workload.stopping)
     return sorted({shown_name(cluster, spec) for spec in specs if _tells_apart(spec, before, after)})
 
 

@@ -16,7 +16,7 @@ from swarmlet.model.notes import Note
 
 async def find_notes(services: Services) -> list[Note]:
     """Return a note for each such Ingress whose pods were deployed before ``guarded``."""
-    specs = [row.spec for row in services.cluster.workloads.values() if not row.stopping]
+    specs = [row.spec for row in services.cluster.listed.values() if not row.stopping]
     pods = (spec for spec in specs if spec.pod and not spec.guarded)
     names = {domain.name for spec in pods for domain in spec.domains or () if not domain.visitors}
     if not (names and any(spec.proxy for spec in specs)):

@@ -109,7 +109,7 @@ class Owners(NamedTuple):
 
 def grouped(cluster: ClusterState, records: Mapping[Key, Record]) -> Owners:
     """Return the objects for all workloads of a cluster."""
-    active = {name: row for name, row in cluster.workloads.items() if not row.stopping}
+    active = {name: row for name, row in cluster.listed.items() if not row.stopping}
     by_key: dict[Key, Owner] = {}
     for key, record in records.items():
         if key.kind in WORKLOAD_KINDS:
@@ -125,7 +125,7 @@ def grouped(cluster: ClusterState, records: Mapping[Key, Record]) -> Owners:
         is_taken = owner is not None and owner.rows
         free = key._replace(name=f"{key.name}.{rows[0].workload_id[:6]}") if is_taken else key
         by_key[free] = Owner(cluster, free, rows)
-    stopping = (row for row in cluster.workloads.values() if row.stopping)
+    stopping = (row for row in cluster.listed.values() if row.stopping)
     ending = (row for row in stopping if any(map(is_live, cluster.latest(row.workload_id).values())))
     return Owners(by_key, tuple(Owner(cluster, key, rows) for key, rows in _pods(ending).items()))
 

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from swarmlet.coordinator.mesh.node_events import Happening, Happenings
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.devices import find_place
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.coordinator.store.results import Result
@@ -26,10 +27,10 @@ def follow(events: Happenings, cluster: ClusterState, command: AnyCommand, resul
                 row = cluster.workloads[record.workload_id]
                 found += ((row, record.node_uid, *event) for event in _of_replica(row, record))
     elif not isinstance(command, PlanAssignments) or command.steer:
-        for row in filter(None, map(cluster.workloads.get, result.workloads)):
+        for row in filter(None, map(cluster.listed.get, result.workloads)):
             found += ((row, "", *event) for event in _of_workload(row, command.at_ms))
     for row, node_uid, key, what, detail in found:
-        name = shown_name(cluster, row.spec)
+        name = shown_name(find_place(cluster, row), row.spec)
         event = Happening(0, command.at_ms, "work", what, node_uid, detail, row.workload_id, name)
         events.add_of_work(f"{row.workload_id} {what} {key}", event)
 

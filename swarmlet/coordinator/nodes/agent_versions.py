@@ -18,11 +18,13 @@ from swarmlet.model.compatibility import (
     judge_agent,
     mismatch_error,
 )
+from swarmlet.model.spec import DAY_S
 from swarmlet.model.text import printable
 
 #: The most characters that are shown of an agent's version, and of its reason for taking no updates.
 _LONGEST_VERSION: Final = 40
 _LONGEST_STEP: Final = 300
+_LONGEST_ZONE: Final = 64
 _JOIN_COMMAND: Final = (
     "stratoswarm cluster create-join-token  prints the join command, which installs the new agent; the node"
     " keeps its identity and workloads"
@@ -34,7 +36,8 @@ def judge_hello(hello: Hello) -> Agent | None:
     facts = FACTS.intersection(hello.facts)
     match judge_agent(Program(hello.version, hello.protocol)):
         case Standing.CURRENT:
-            return Agent(facts)
+            offset_s = max(-DAY_S, min(hello.offset_s or 0, DAY_S))
+            return Agent(facts, zone=printable(hello.zone or "", _LONGEST_ZONE), offset_s=offset_s)
         case Standing.OUTDATED:
             return Agent(facts, _describe_update(hello.updates.refusal if hello.updates else ""))
         case Standing.REFUSED:

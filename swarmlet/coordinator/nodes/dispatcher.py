@@ -21,7 +21,7 @@ from itertools import islice
 from types import MappingProxyType
 from typing import NamedTuple, TypeVar
 
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET, UnsetType, msgpack
 from msgspec.structs import replace
 
 from swarmlet.coordinator.feasibility.facts import may_queue, tasks_at_once
@@ -30,6 +30,7 @@ from swarmlet.coordinator.host.time_zones import scheduled
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.daemon_homes import is_health_awaited, list_awaited
 from swarmlet.coordinator.state.dependencies import Dependencies
+from swarmlet.coordinator.state.devices import list_switches
 from swarmlet.coordinator.state.instances import list_unstopped
 from swarmlet.coordinator.state.kept_containers import hands_over, keeps_container
 from swarmlet.coordinator.store.apply.recovery import has_lineage
@@ -40,6 +41,7 @@ from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import AssignmentRecord, InstanceId, WorkloadRecord
 from swarmlet.model.spec import AwaitedDaemon, ImageHealth, Mode, StartOrder
 from swarmlet.model.states import TERMINAL, AssignmentState
+from swarmlet.model.switches import Switch
 from swarmlet.model.workload import Assignment, Lineage, host_paths, published_targets, with_digests
 
 #: Most messages of a change; a larger one is sent as a snapshot, as a node writes its journal after each.
@@ -56,13 +58,20 @@ _Named = TypeVar("_Named", Assignment, str)
 class Wanted(NamedTuple):
     """A node's assignments of one generation, by id; ``stops`` are those that it still has to stop.
 
-    ``made_of`` has the record of each assignment that is valid until its record changes.
+    ``made_of`` has the record of each assignment that is valid until its record changes. ``switches``
+    go with every message.
     """
 
     generation: int
     assignments: Mapping[str, Assignment]
     stops: Collection[str] = ()
     made_of: Mapping[str, AssignmentRecord] = MappingProxyType({})
+    switches: tuple[Switch, ...] | UnsetType = UNSET
+
+    @property
+    def room(self) -> int:
+        """The bytes that a message has for assignments."""
+        return PART_BYTES - (len(msgpack.encode(self.switches)) if self.switches else 0)
 
     def is_news(self, before: Assignment | None, assignment: Assignment) -> bool:
         """Return whether to send ``assignment`` to a node that has ``before``, unless it reported the end."""
@@ -105,7 +114,13 @@ def wanted(cluster: ClusterState, node_uid: str, now_ms: int, before: Wanted | N
         if assignments[record.assignment_id].spec.schedule is None
         and not (assignments[record.assignment_id].order and record.state is AssignmentState.ASSIGNED)
     }
-    return Wanted(cluster.generations.get(node_uid, 0), assignments, stops.keys(), unchanged)
+    return Wanted(
+        cluster.generations.get(node_uid, 0),
+        assignments,
+        stops.keys(),
+        unchanged,
+        list_switches(cluster, node_uid) or UNSET,
+    )
 
 
 def _assignment(cluster: ClusterState, record: AssignmentRecord, now_ms: int) -> Assignment:
@@ -209,18 +224,21 @@ class _Snapshot:
     def next(self, desired: Wanted) -> tuple[Desired, int]:
         """Return the next part, and the index at which the following part begins."""
         rest = self.names[self.at :]
-        part = _fitting(desired.assignments[name] for name in rest if name in desired.assignments)
+        part = _fitting(
+            (desired.assignments[name] for name in rest if name in desired.assignments), desired.room
+        )
         last_id = part[-1].assignment_id if part else None
         index = len(self.names) if last_id is None else self.names.index(last_id, self.at) + 1
         has_more = any(name in desired.assignments for name in self.names[index:])
         number = self.parts + 1
-        return Desired(self.generation, 0, full=True, assignments=part, more=has_more, part=number), index
+        message = Desired(self.generation, 0, full=True, assignments=part, more=has_more, part=number)
+        return replace(message, switches=desired.switches), index
 
 
 class Dispatch:
     """The assignments that the coordinator has sent to one node in one session."""
 
-    __slots__ = ("_base", "_node_state", "_sent_generation", "_snapshot", "_stopped", "latest")
+    __slots__ = ("_base", "_node_state", "_sent_generation", "_snapshot", "_stopped", "_switches", "latest")
 
     def __init__(self) -> None:
         #: The last computed assignments; with thousands of replicas computing them takes a while.
@@ -233,6 +251,8 @@ class Dispatch:
         self._sent_generation: int | None = None
         self._snapshot: _Snapshot | None = None
         self._stopped: set[str] = set()
+        #: The switches that the node was told of last.
+        self._switches: tuple[Switch, ...] | UnsetType = UNSET
 
     @property
     def is_due(self) -> bool:
@@ -278,14 +298,18 @@ class Dispatch:
         snapshot.sent.update((assignment.assignment_id, assignment) for assignment in part.assignments)
         if not part.more:
             self._node_state, self._base, self._snapshot = snapshot.sent, snapshot.generation, None
+            self._switches = desired.switches
             self._sent_generation = None  # later changes, and assignments beyond the limit, follow
             self._stopped.clear()
         return True
 
     def _send_stops(self, desired: Wanted, send: Send) -> bool:
         """Send the replicas to stop before the next part."""
-        stops = _fitting(desired.assignments[name] for name in desired.stops if name not in self._stopped)
-        if not send(Desired(self._base, self._base, full=False, assignments=stops)):
+        unsent = (desired.assignments[name] for name in desired.stops if name not in self._stopped)
+        stops = _fitting(unsent, desired.room)
+        if not send(
+            Desired(self._base, self._base, full=False, assignments=stops, switches=desired.switches)
+        ):
             return False
         self._stopped.update(assignment.assignment_id for assignment in stops)
         return True
@@ -303,18 +327,19 @@ class Dispatch:
         if size_of(changed) + size_of(removed) > MOST_CHANGES * PART_BYTES:
             self._node_state = None
             return True
-        if not changed and not removed:
+        if not changed and not removed and desired.switches == self._switches:
             self._sent_generation = desired.generation
             return True
         changed.sort(key=lambda assignment: not assignment.stop)
-        part = _fitting(changed)
-        removed_ids = _fitting(removed, PART_BYTES - size_of(part))
+        part = _fitting(changed, desired.room)
+        removed_ids = _fitting(removed, desired.room - size_of(part), is_empty=not part)
         is_complete = len(part) == len(changed) and len(removed_ids) == len(removed)
         # The node keeps its old generation until the change is complete: before that it is not up to date.
         generation = desired.generation if is_complete else self._base
-        if not send(Desired(generation, self._base, full=False, assignments=part, removed=removed_ids)):
+        change = Desired(generation, self._base, full=False, assignments=part, removed=removed_ids)
+        if not send(replace(change, switches=desired.switches)):
             return False
-        self._base = generation
+        self._base, self._switches = generation, desired.switches
         node_state.update((assignment.assignment_id, assignment) for assignment in part)
         for name in removed_ids:
             del node_state[name]
@@ -323,10 +348,9 @@ class Dispatch:
         return True
 
 
-def _fitting(values: Iterable[_Named], room: int = PART_BYTES) -> tuple[_Named, ...]:
-    """Return the first values that fit into ``room`` bytes; at least one if ``room`` is a whole part."""
+def _fitting(values: Iterable[_Named], room: int, *, is_empty: bool = True) -> tuple[_Named, ...]:
+    """Return the first values that fit into ``room`` bytes; at least one if their message ``is_empty``."""
     fitting: list[_Named] = []
-    is_empty = room == PART_BYTES
     for value in values:
         room -= size_of((value,))
         if room < 0 and (fitting or not is_empty):

@@ -186,6 +186,7 @@ class Members:
         self._cluster.put_agent(peer.node_uid, agent)
         self._cluster.put_ailments(peer.node_uid, ())  # the node reports its ailments again
         self._cluster.put_devices(peer.node_uid, hello.profile.devices)
+        self._cluster.put_fallbacks(peer.node_uid, hello.fallbacks or ())
         peer.most_connections = min(max(0, hello.connections) or MOST_CONNECTIONS, MOST_CONNECTIONS)
         peer.dispatch.greeted(hello.generation)
         peer.low_data_wish = hello.low_data or ""
@@ -272,6 +273,8 @@ class Members:
     async def _observed(self, peer: Peer, message: m.Observed) -> None:
         if message.ailments is not None:
             self._cluster.put_ailments(peer.node_uid, plain(message.ailments))
+        if message.fallbacks is not msgspec.UNSET:
+            self._cluster.put_fallbacks(peer.node_uid, message.fallbacks)
         if message.low_data:
             peer.low_data_wish = message.low_data
             self.grants.follow(peer.node_uid)

@@ -97,6 +97,7 @@ class NetworkTables:
         self.permits = Permits()
         self._sent: dict[Peer, _Sent] = {}
         self._is_due = self._is_sending = False
+        self._round_version = -1
         self._rest_s = 0.0
 
     @property
@@ -113,7 +114,8 @@ class NetworkTables:
         sent = self._sent.get(peer) or self._sent.setdefault(peer, _Sent())
         if sent.version < 0:
             self.state.unfollow_node(peer.node_uid)
-        if sent.version != self.state.version:
+        if sent.version != self.state.version or peer.node_uid in self.state.touched:
+            self.state.touched.discard(peer.node_uid)
             sent.put_changes(self.state.take_changes(peer.node_uid))
             sent.version = self.state.version
         while (message := sent.next_message()) is not None:
@@ -136,7 +138,17 @@ class NetworkTables:
 
     def _begin_round(self) -> None:
         self._is_due, self._is_sending, self._rest_s = False, True, 0.0
-        self._go_on([*{peer.node_uid for peer in self._sent}.union(self.state.nodes())])
+        self.state.touched.intersection_update([uid for uid in self.state.touched if self._has_table(uid)])
+        waiting = {*self.state.touched}
+        if self._round_version != self.state.version:
+            waiting.update((peer.node_uid for peer in self._sent), self.state.nodes())
+        self._round_version = self.state.version
+        self._go_on([*waiting])
+
+    def _has_table(self, node_uid: str) -> bool:
+        """Return whether a connected node has a table or needs one; any other gets a whole one later."""
+        peer = self._peers.get(node_uid)
+        return peer is not None and (peer in self._sent or node_uid in self.state.nodes())
 
     def _go_on(self, waiting: list[str]) -> None:
         """Send some of the waiting nodes their changes, and the others in later turns of the event loop."""

@@ -76,7 +76,7 @@ def plan_daemon(
         usage_of: Returns the usage of a node, with the replicas that this plan placed.
         nodes: Uids of the nodes that changed, or of all when the workload did.
     """
-    numbers = _free_numbers(cluster, workload)
+    numbers, stopped = _free_numbers(cluster, workload), {*workload.rollout.stopped_on}
     place: list[tuple[int, str]] = []
     gone: list[AssignmentRecord | None] = []
     leaving: list[AssignmentRecord | None] = []
@@ -88,7 +88,7 @@ def plan_daemon(
         node, current = cluster.nodes.get(uid), find_replica(cluster, workload, uid)
         if node is None or node.state in PAST:
             gone.append(current)
-        elif unwanted(_own_demand(cluster, workload, current) or demand, node):
+        elif uid in stopped or unwanted(_own_demand(cluster, workload, current) or demand, node):
             leaving.append(current)
         elif current is not None and misses_volume(cluster, workload, current):
             waiting.append(current)
@@ -110,7 +110,7 @@ def plan_daemon(
         tuple(place),
         stop=_live_ids((*leaving, *waiting)),
         lose=_live_ids(gone),
-        reason=combined_reason(reasons) if keep or reasons else NO_NODE,
+        reason=combined_reason(reasons) if keep or reasons or stopped else NO_NODE,
         homeless=homeless,
         unplaced=unplaced,
     )
@@ -136,7 +136,9 @@ def why_left_out(cluster: ClusterState, workload: WorkloadRecord) -> str:
     members = (node for node in cluster.nodes.values() if node.state not in PAST)
     without = (node for node in members if find_replica(cluster, workload, node.node_uid) is None)
     for node in islice(without, _MOST_ASKED):
-        if refusal := unmet(demand.constraints, node) or _refusal(cluster, demand, node, Usage()):
+        if node.node_uid in workload.rollout.stopped_on:
+            names["it was stopped there"].append(node.name)
+        elif refusal := unmet(demand.constraints, node) or _refusal(cluster, demand, node, Usage()):
             names[refusal.reason].append(node.name)
     reasons = sorted(names, key=lambda reason: (-len(names[reason]), reason))
     named = [f"{few(sorted(names[reason]), _MOST_NAMED)}: {reason}" for reason in reasons[:_MOST_NAMED]]

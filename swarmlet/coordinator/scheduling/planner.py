@@ -155,7 +155,9 @@ def plan(  # noqa: PLR0913 - the state, and how much to plan
         if workload_id is None:
             return planner.plan(frozenset(decided))
         decided.add(workload_id)
-        planner.decide(cluster.workloads[workload_id], anew=turns.is_asked(workload_id))
+        # A fleet has no node to choose, since each device is a place (``switches.py``).
+        if not (workload := cluster.workloads[workload_id]).fleet_role:
+            planner.decide(workload, anew=turns.is_asked(workload_id))
     rest, unfinished = turns.rest()
     return planner.plan(frozenset(decided))._replace(rest=rest, unfinished=unfinished)
 

@@ -73,7 +73,7 @@ def going_back(cluster: ClusterState, now_ms: int) -> Iterator[Move]:
     Only services return (``restart: always``), from a node with another replica of their workload, which
     serves meanwhile. So nothing that runs to its end starts again.
     """
-    for workload in cluster.workloads.values():
+    for workload in cluster.listed.values():
         if workload.spec.restart is not RestartPolicy.ALWAYS or workload.wanted < 2 or stays(workload):
             continue
         if workload.rollout.stuck:

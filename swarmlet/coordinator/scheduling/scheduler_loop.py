@@ -86,7 +86,8 @@ class SchedulerLoop:
 
     def replan(self, workload_id: str) -> None:
         """Request a plan for a workload under update, after a change that no command has made."""
-        if workload_id in self._cluster.rolling:
+        row = self._cluster.workloads.get(workload_id)
+        if workload_id in self._cluster.rolling or (row and row.is_on_device):
             self._cluster.mark_dirty([workload_id])
             self.wake()
 

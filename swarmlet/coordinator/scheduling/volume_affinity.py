@@ -25,7 +25,8 @@ def home_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> No
     """Return the node that has the volumes of a replica; ``None`` when the replica may start anywhere."""
     moved = workload.rollout.moved.get(replica)
     is_tied = _is_tied(cluster, workload, replica)
-    if (not is_tied and moved is None) or is_earlier_run(cluster, workload):
+    # Each device of a fleet has volumes of its own.
+    if (not is_tied and moved is None) or workload.is_pattern or is_earlier_run(cluster, workload):
         return None
     record = cluster.latest(workload.workload_id).get(replica)
     if replica in workload.rollout.left and _epoch(record) <= workload.rollout.left[replica]:
@@ -75,7 +76,7 @@ def _is_tied(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> b
 
 def at_home(cluster: ClusterState, node_uid: str) -> Iterator[tuple[WorkloadRecord, int]]:
     """Yield the wanted replicas that have volumes on a node."""
-    for workload in cluster.workloads.values():
+    for workload in cluster.listed.values():
         if workload.spec.keeps_volumes and not workload.stopping:
             for replica in workload.numbers:
                 home = home_of(cluster, workload, replica)

@@ -16,7 +16,7 @@ from swarmlet.model.workload import ends_by_itself
 
 def scheduled_folders(cluster: ClusterState) -> frozenset[str]:
     """Return the folders that workloads name for their backups, stopped ones too."""
-    policies = (row.spec.backup for row in cluster.workloads.values())
+    policies = (row.spec.backup for row in cluster.listed.values())
     return frozenset(policy.folder for policy in policies if policy and policy.schedule)
 
 
@@ -38,7 +38,7 @@ def limited_reader(cluster: ClusterState, folder: str) -> tuple[WorkloadRecord, 
     Versions count to which that person could take the workload back.
     """
     people = [item for item in cluster.people.everybody() if item.scope and item.role is Granted.OPERATOR]
-    for row in cluster.workloads.values() if people else ():
+    for row in cluster.listed.values() if people else ():
         numbers = {row.version, row.rollout.good, row.rollout.previous, row.rollout.next}
         specs = (cluster.version(row.workload_id, number).spec for number in numbers)
         mounted = {item.name for spec in specs for item in spec.folders or ()}

@@ -14,6 +14,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.adoption import Past, adopt_names, adopt_target
+from swarmlet.coordinator.apps.records import Instance
 from swarmlet.coordinator.apps.registry import Registry
 from swarmlet.coordinator.feasibility.conditions import Conditions
 from swarmlet.coordinator.feasibility.facts import Usage, facts_of
@@ -34,6 +35,7 @@ from swarmlet.coordinator.state.replicas import (
     may_seek_command,
 )
 from swarmlet.coordinator.state.roster import Roster
+from swarmlet.coordinator.state.standings import Standings
 from swarmlet.coordinator.state.volume_locations import Homes, volumes_of
 from swarmlet.coordinator.store.results import ChangedRecords, Result
 from swarmlet.model.agent_facts import UNKNOWN_AGENT, Agent, find_permissions
@@ -52,6 +54,7 @@ from swarmlet.model.records import (
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
+from swarmlet.model.switches import Fallback
 from swarmlet.model.workload import (
     NO_PORTS,
     OnPartition,
@@ -120,6 +123,7 @@ class ClusterState:
         self.is_disk_full: Callable[[], bool] = lambda: False
         self.nodes: dict[str, NodeRecord] = {}
         self.workloads: dict[str, WorkloadRecord] = {}
+        self._listed: dict[str, WorkloadRecord] = {}
         self.assignments: dict[str, AssignmentRecord] = {}
         self.health: dict[str, Health] = {}
         #: The ailments that nodes report (``model/node_conditions.py``).
@@ -155,9 +159,10 @@ class ClusterState:
         self._ungrouped: set[str] = set()
         self.loads = Loads()
         self.conditions = Conditions(self.nodes)
-        #: The nodes that have the volumes of each workload.
-        self.homes = Homes()
-        self.names = WorkloadNames()
+        self._homes, self._names = Homes(), WorkloadNames()
+        self.standings = Standings()
+        #: The switches that nodes have taken back, by their last reports.
+        self.fallbacks: dict[str, tuple[Fallback, ...]] = {}
         self._apps = Registry()
         #: Instances whose workloads have changed since their records were worked out.
         self._unadopted: set[InstanceId] = set()
@@ -165,6 +170,30 @@ class ClusterState:
         self.waiting = Waiting()
         self._dirty_workloads: set[str] = set()
         self._changed_nodes: set[str] = set()
+
+    @property
+    def place(self) -> str:
+        """The name of the node whose fleet this state shows; empty for the cluster."""
+        return ""
+
+    @property
+    def listed(self) -> Mapping[str, WorkloadRecord]:
+        """The workloads that names lead to, by id; a fleet's pattern stands for those of its devices."""
+        return self._listed
+
+    @property
+    def names(self) -> WorkloadNames:
+        """The ids of those workloads by their names, and of all workloads by their instances."""
+        return self._names
+
+    @property
+    def homes(self) -> Homes:
+        """The nodes that have the volumes of each workload."""
+        return self._homes
+
+    def list_keepers(self) -> Iterable[NodeRecord]:
+        """Return the nodes whose volumes can belong to the workloads of this state."""
+        return self.nodes.values()
 
     @property
     def dashboard(self) -> str:
@@ -238,9 +267,28 @@ class ClusterState:
         """Store the records of apps that a command has changed, and remove those that it has deleted."""
         for key in result.definitions:
             self._apps.definitions.pop(key, None)
+        changed = [*filter(None, map(self._apps.instances.get, result.instances)), *records.instances]
         self._apps.put(records.apps, records.instances, records.definitions)
+        for app_id in self._apps.fleets.keys() & result.apps:
+            self.standings.touch_fleet(app_id)
+        for instance in changed:
+            self._touch_instance(instance)
         for instance_id in set(result.instances).difference(one.instance_id for one in records.instances):
             self._apps.drop_instance(instance_id)
+
+    def _touch_instance(self, instance: Instance | None) -> None:
+        """Note the change of an instance, if it is that of a device or a pattern."""
+        if instance and instance.device:
+            self.standings.touch_node(instance.device.node_uid)
+        elif instance and instance.app_id in self._apps.fleets:
+            self.standings.touch_fleet(instance.app_id)
+
+    def _touch_node(self, node_uid: str) -> None:
+        """Note a change of a node that its group and its waiting work may depend on."""
+        self._ungrouped.add(node_uid)
+        self._changed_nodes.add(node_uid)
+        if self._apps.fleets:
+            self.standings.touch_node(node_uid)
 
     def load(
         self,
@@ -288,8 +336,10 @@ class ClusterState:
                 self._dirty_workloads.add(record.workload_id)
         elif self.rolling and before is not None and before.state is not node.state:
             self.mark_dirty(self.rolling & {record.workload_id for record in self.live_on(node.node_uid)})
-        self._ungrouped.add(node.node_uid)
-        self._changed_nodes.add(node.node_uid)
+        self._touch_node(node.node_uid)
+        if before and before.state in PAST and before.profile.volumes != node.profile.volumes:
+            for app_id in self._apps.fleets:  # the device in its place may have waited for those
+                self.standings.touch_fleet(app_id)
 
     def _waiting_for_volumes(self, names: Iterable[str]) -> Iterator[str]:
         """Yield the workloads with these names and the rest of their applications, if they may wait."""
@@ -305,8 +355,7 @@ class ClusterState:
         if self.health.get(node_uid, Health.OK) is health:
             return
         self.health[node_uid] = health
-        self._ungrouped.add(node_uid)
-        self._changed_nodes.add(node_uid)
+        self._touch_node(node_uid)
 
     def put_ailments(self, node_uid: str, ailments: tuple[str, ...]) -> None:
         """Store the ailments that a node reports; its health decides whether it gets new replicas."""
@@ -319,8 +368,7 @@ class ClusterState:
         devices = plain(devices)
         if self.devices(node_uid) != devices:
             self._devices[node_uid] = devices
-            self._ungrouped.add(node_uid)
-            self._changed_nodes.add(node_uid)
+            self._touch_node(node_uid)
 
     def devices(self, node_uid: str) -> tuple[Lent, ...]:
         """Return the devices that a node lends, by its last report."""
@@ -339,8 +387,7 @@ class ClusterState:
         if overdue == (node_uid in self.overdue):
             return
         (self.overdue.add if overdue else self.overdue.discard)(node_uid)
-        self._ungrouped.add(node_uid)
-        self._changed_nodes.add(node_uid)
+        self._touch_node(node_uid)
 
     def has_said_hello(self, node_uid: str) -> bool:
         """Return whether a node has connected since this coordinator became the leader."""
@@ -355,8 +402,14 @@ class ClusterState:
         if self.agents.get(node_uid) == agent:
             return
         self.agents[node_uid] = agent
-        self._ungrouped.add(node_uid)
-        self._changed_nodes.add(node_uid)
+        self._touch_node(node_uid)
+
+    def put_fallbacks(self, node_uid: str, fallbacks: tuple[Fallback, ...]) -> None:
+        """Store the switches that a node has taken back; it has at most one for each of its fleets."""
+        if self.fallbacks.pop(node_uid, ()) or fallbacks:
+            self.standings.touch_node(node_uid)
+        if fallbacks := fallbacks[: len(self._apps.list_on_node(node_uid))]:
+            self.fallbacks[node_uid] = fallbacks
 
     @property
     def groups(self) -> Groups:
@@ -394,10 +447,6 @@ class ClusterState:
             self._unsealed_specs.pop((workload.workload_id, workload.version), None)
             self._node_specs.pop((workload.workload_id, workload.version), None)  # a retry renews secrets
         self.workloads[workload.workload_id] = workload
-        self.homes.put_workload(workload)
-        self._mark_unadopted(workload)
-        if before is None:
-            self._index_new(workload)
         if before is not None and before.version != workload.version:
             self._versions.setdefault(workload.workload_id, {})[before.version] = VersionRecord(
                 workload.workload_id, before.version, before.spec, before.env
@@ -405,6 +454,20 @@ class ClusterState:
         if workload.workload_id not in self._replicas:
             self._replicas[workload.workload_id] = Replicas(workload.numbers, workload.version)
         self.replicas(workload.workload_id).want(workload.numbers, workload.version)
+        if workload.fleet_role:
+            self._touch_instance(self._apps.instances.get(workload.instance))
+        if workload.is_on_device:
+            self.names.put_unnamed(workload)
+            return
+        self._listed[workload.workload_id] = workload
+        self.homes.put_workload(workload)
+        self._mark_unadopted(workload)
+        if before is None:
+            self._index_new(workload)
+        if not workload.is_pattern:
+            self._mark_for_scheduler(before, workload)
+
+    def _mark_for_scheduler(self, before: WorkloadRecord | None, workload: WorkloadRecord) -> None:
         _set_membership(self.rolling, workload.workload_id, on=workload.changing and not workload.stopping)
         is_obstructed = workload.workload_id in self.rolling and workload.rollout.obstacle is not None
         _set_membership(self.obstructed, workload.workload_id, on=is_obstructed)
@@ -447,12 +510,16 @@ class ClusterState:
             self._remember_ended(record)
         if was_live != is_live(record):
             self._update_usage(record)
+        workload = self.workloads.get(record.workload_id)
+        if self._apps.list_on_node(record.node_uid):  # its own, or one that makes room
+            self.standings.touch_node(record.node_uid)
+        if workload and workload.is_on_device:
+            return
         continues = before is not None and was_live and before.stop == record.stop
         needs_plan = record.workload_id in self.waiting or record.workload_id in self.rolling
         # A replica that was allowed to finish on a drained node may have ended.
         needs_plan = needs_plan or self._is_on_draining_node(record) or lacks_volume(record)
         needs_plan = needs_plan or self._may_hold_up_update(record)
-        workload = self.workloads.get(record.workload_id)
         self._mark_unadopted(workload if record.state is AssignmentState.SUCCEEDED else None)
         if was_live and lacks_command(record) and workload is not None and may_seek_command(workload):
             self.replicas(record.workload_id).seeking.add(record.assignment_id)
@@ -515,7 +582,10 @@ class ClusterState:
     def drop_workload(self, workload_id: str) -> None:
         """Remove a workload that ended; its assignments are removed before."""
         workload = self.workloads.pop(workload_id, None)
-        if workload is not None:
+        if workload is not None and workload.is_on_device:
+            self.names.drop_unnamed(workload)
+        elif workload is not None:
+            del self._listed[workload_id]
             self.homes.drop_workload(workload)
             self.names.drop(workload)
         if workload is not None and self._derives_apps:
@@ -539,7 +609,7 @@ class ClusterState:
             self.loads.drop(NodeRef(node.name, node_uid))
         self._groups.drop(node_uid)
         self.conditions.drop(node_uid)
-        reported = (self.health, self.ailments, self._devices, self.agents)
+        reported = (self.health, self.ailments, self._devices, self.agents, self.fallbacks)
         for table in (*reported, self.generations, self._ended_on, self._live_on, self._usage):
             table.pop(node_uid, None)
         for marked in (self.overdue, self._ungrouped, self._changed_nodes):
@@ -550,8 +620,12 @@ class ClusterState:
         self.generations[node_uid] = max(generation, self.generations.get(node_uid, 0))
 
     def mark_dirty(self, workload_ids: Iterable[str]) -> None:
-        """Mark workloads as dirty: the next plan covers them."""
-        self._dirty_workloads.update(workload_ids)
+        """Mark workloads as dirty: the next plan covers them, or the loop of their fleet does."""
+        for workload_id in workload_ids:
+            if (row := self.workloads.get(workload_id)) and row.is_on_device:
+                self._touch_instance(self._apps.instances.get(row.instance))
+            else:
+                self._dirty_workloads.add(workload_id)
 
     def mark_pending_dirty(self) -> None:
         """Mark every waiting workload as dirty."""

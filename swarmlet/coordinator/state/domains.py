@@ -127,7 +127,7 @@ def stopped_claimants(cluster: ClusterState, workload_ids: Iterable[str]) -> lis
 def holders_of_paths(cluster: ClusterState) -> set[str]:
     """Return the ids of the workloads that have a site, also of failed and stopped ones."""
     rows = sorted(
-        (row for row in cluster.workloads.values() if row.spec.domains), key=lambda row: row.created_ms
+        (row for row in cluster.listed.values() if row.spec.domains), key=lambda row: row.created_ms
     )
     ended = {row.workload_id for row in rows if is_over(cluster, row)}
     sites = sites_of(rows, ended, stopped_claimants(cluster, ended))

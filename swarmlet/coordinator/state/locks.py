@@ -29,6 +29,8 @@ def list_locks(cluster: ClusterState, command: AnyCommand) -> AbstractSet[str]: 
     match command:
         case ChangeObjects():
             return {lock for step in command.steps for lock in list_locks(cluster, step)}
+        case Deploy() if command.instance:
+            return {command.instance}
         case Deploy() if command.app:
             return {find_lock(cluster.apps, command.app)}
         case Deploy():

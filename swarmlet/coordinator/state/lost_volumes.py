@@ -13,6 +13,7 @@ from typing import NamedTuple
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_users
 from swarmlet.coordinator.state.replicas import lacks_volume
+from swarmlet.coordinator.state.volume_locations import precedes
 from swarmlet.coordinator.state.volume_owners import name_volume
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.membership import PAST
@@ -87,7 +88,7 @@ def outdated_with(cluster: ClusterState, node: NodeRecord, volume: Kept) -> list
 
 def predecessors(cluster: ClusterState, node: NodeRecord) -> list[NodeRecord]:
     """Return the removed nodes that were the same device as a node, or had its name."""
-    return [earlier for earlier in cluster.nodes.values() if _precedes(earlier, node)]
+    return [earlier for earlier in cluster.nodes.values() if precedes(earlier, node)]
 
 
 def why_lost(cluster: ClusterState, loss: Loss) -> str:
@@ -162,7 +163,7 @@ def _loss_on_node(cluster: ClusterState, key: Key, node_uid: str) -> Loss | None
     if node_uid in copies:
         return Loss(node_uid, copies[node_uid]) if copies[node_uid].lost else None
     node = cluster.nodes.get(node_uid)
-    earlier = [uid for uid in copies if node is not None and _precedes(cluster.nodes[uid], node)]
+    earlier = [uid for uid in copies if node is not None and precedes(cluster.nodes[uid], node)]
     last_uid = max(earlier, key=lambda uid: (copies[uid].used_ms, uid), default=None)
     return None if last_uid is None else Loss(last_uid, copies[last_uid])
 
@@ -180,18 +181,14 @@ def last_record(cluster: ClusterState, key: Key) -> AssignmentRecord | None:
 
 
 def is_of_daemon(cluster: ClusterState, key: Key) -> bool:
-    """Return whether a volume belongs to a workload that has one on every node."""
+    """Return whether a volume belongs to a workload that has one on every node: a daemon, or a fleet."""
     rows = map(cluster.workloads.__getitem__, cluster.names.named(key[0]))
     newest = max(rows, key=lambda row: row.created_ms, default=None)
-    return newest is not None and newest.spec.mode is Mode.DAEMON
-
-
-def _precedes(earlier: NodeRecord, node: NodeRecord) -> bool:
-    return earlier.state in PAST and (earlier.replaced_by == node.node_uid or earlier.name == node.name)
+    return newest is not None and (newest.spec.mode is Mode.DAEMON or bool(newest.fleet_role))
 
 
 def _heirs(cluster: ClusterState, earlier: NodeRecord) -> Iterator[NodeRecord]:
     if earlier.state in PAST:
         yield from (
-            node for node in cluster.nodes.values() if node.state not in PAST and _precedes(earlier, node)
+            node for node in cluster.nodes.values() if node.state not in PAST and precedes(earlier, node)
         )

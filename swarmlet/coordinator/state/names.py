@@ -8,7 +8,7 @@ name before.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from itertools import chain, count
 from typing import TYPE_CHECKING
 
@@ -19,6 +19,7 @@ from swarmlet.coordinator.apps.records import Instance
 from swarmlet.coordinator.state.instances import find_latest
 from swarmlet.coordinator.state.workload_status import state_of
 from swarmlet.model.digest import sha256_hex
+from swarmlet.model.fleets import AT_NODE
 from swarmlet.model.names import to_node_name, with_number
 from swarmlet.model.records import InstanceId, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -32,12 +33,22 @@ if TYPE_CHECKING:
 class WorkloadNames:
     """The ids of workloads by their names, of past ones too."""
 
-    def __init__(self) -> None:
+    def __init__(self, workloads: Iterable[WorkloadRecord] = ()) -> None:
         #: Ids by the name within the application, then by application.
         self._own: defaultdict[str, defaultdict[str, set[str]]] = defaultdict(lambda: defaultdict(set))
         self._unique: defaultdict[str, set[str]] = defaultdict(set)
         self._apps: defaultdict[str, set[str]] = defaultdict(set)
         self._instances: defaultdict[str, set[str]] = defaultdict(set)
+        for workload in workloads:
+            self.put(workload)
+
+    def put_unnamed(self, workload: WorkloadRecord) -> None:
+        """Add a workload that is found by its instance alone, as those on the devices of a fleet are."""
+        self._instances[workload.instance].add(workload.workload_id)
+
+    def drop_unnamed(self, workload: WorkloadRecord) -> None:
+        """Remove such a workload."""
+        _discard(self._instances, workload.instance, workload.workload_id)
 
     def put(self, workload: WorkloadRecord) -> None:
         """Add a workload; its names never change."""
@@ -126,6 +137,8 @@ def shown_name(cluster: ClusterState, spec: WorkloadSpec) -> str:
     """Return the shortest name that means this workload alone: ``db``, or ``blog/db`` beside ``shop/db``."""
     if not spec.app:
         return spec.name
+    if cluster.place:
+        return f"{spec.full_name}{AT_NODE}{cluster.place}"
     return f"{spec.app}/{spec.own_name}" if _means_another(cluster, spec) else spec.own_name
 
 

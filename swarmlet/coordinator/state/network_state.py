@@ -20,6 +20,7 @@ from swarmlet.coordinator.state.domains import DASHBOARD, DASHBOARD_ROUTE, stopp
 from swarmlet.coordinator.state.names import has_failed, is_over
 from swarmlet.coordinator.state.proxy_status import ProxyStatus
 from swarmlet.coordinator.state.service_directory import ServiceDirectory, acting_scopes, app_of
+from swarmlet.coordinator.state.stand_ins import StandIns
 from swarmlet.coordinator.state.targets import Backend, Target, TargetKind, serves
 from swarmlet.coordinator.store.results import Result
 from swarmlet.link import network_messages as net
@@ -74,8 +75,8 @@ class _Places:
         """Return the applications on a node, each with the ids of its workloads there."""
         return self._on_node.get(node_uid, {})
 
-    def put_workload(self, workload_id: str, app: str, nodes: frozenset[str]) -> None:
-        """Set the application and the nodes of a workload; without nodes it is forgotten."""
+    def put_workload(self, workload_id: str, app: str, nodes: frozenset[str]) -> frozenset[str]:
+        """Set the app and the nodes of a workload, or forget one without any; return its old nodes."""
         earlier_app, earlier = self._of_workload.pop(workload_id, (app, frozenset()))
         staying = earlier & nodes if app == earlier_app else frozenset()
         for node_uid in earlier - staying:
@@ -86,6 +87,7 @@ class _Places:
             self._nodes_of_app.setdefault(app, set()).add(node_uid)
         if nodes:
             self._of_workload[workload_id] = app, nodes
+        return earlier
 
     def _remove_workload(self, workload_id: str, app: str, node_uid: str) -> None:
         apps = self._on_node[node_uid]
@@ -125,6 +127,8 @@ class NetworkState:
     def __init__(self, cluster: ClusterState) -> None:
         self._cluster = cluster
         self.version = 0
+        #: The nodes whose tables alone may have changed, as after an event on one device of a fleet.
+        self.touched: set[str] = set()
         self.proxy = ProxyStatus()
         #: The workloads that have names or ports, until their last replica has stopped.
         self._workloads: dict[str, WorkloadRecord] = {}
@@ -144,6 +148,7 @@ class NetworkState:
         self._reports: dict[str, dict[str, net.NetworkReport]] = {}
         self._addresses: dict[str, tuple[str, ...]] = {}
         self._neighbours: dict[str, set[str]] = {}
+        self._stand_ins = StandIns()
         #: Who reaches whom.
         self.directory = self._make_directory()
         for workload_id in cluster.workloads:
@@ -151,7 +156,8 @@ class NetworkState:
 
     def _make_directory(self) -> ServiceDirectory:
         scopes, dashboard = acting_scopes(self._cluster.people.everybody()), self._cluster.dashboard
-        return ServiceDirectory(self._workloads.values(), scopes, self._ended, self._stopped, dashboard)
+        rows = [*(row for row in self._workloads.values() if not row.is_on_device), *self._stand_ins.rows]
+        return ServiceDirectory(rows, scopes, self._ended, self._stopped, dashboard)
 
     # ---- changes
 
@@ -163,15 +169,25 @@ class NetworkState:
             self.directory = self._make_directory()
         records = filter(None, map(cluster.assignments.get, result.assignments))
         changed = {*result.workloads, *result.gone_workloads, *(record.workload_id for record in records)}
+        version = self.version
         concerned = [workload_id for workload_id in changed if self._put_workload(workload_id)]
         if result.workloads or result.gone_workloads:
             self._follow_stopped(result.workloads)
         for node_uid in (*result.nodes, *result.gone_nodes):
             self._follow_node(node_uid)
-        has_node = any(uid in self._addresses or uid in self._places.nodes for uid in result.nodes)
-        if is_news := bool(is_news or concerned or has_node or (result.people and self._workloads)):
+        for node_uid in (uid for uid in result.nodes if uid in self._addresses or uid in self._places.nodes):
+            self._touch_node(node_uid)
+        if is_news or concerned or (result.people and self._workloads):
             self.version += 1
-        return is_news
+        return self.version != version or bool(self.touched)
+
+    def _touch_node(self, node_uid: str) -> None:
+        """Note a change of a node; no other table depends on one that only has fleets, and no neighbours."""
+        ids = (key for keys in self._places.list_apps(node_uid).values() for key in keys)
+        if self._neighbours.get(node_uid) or not all(self._workloads[key].is_on_device for key in ids):
+            self.version += 1
+        else:
+            self.touched.add(node_uid)
 
     def _follow_stopped(self, changed: Sequence[str]) -> None:
         """Update the stopped workloads that keep paths; no table has those."""
@@ -188,8 +204,10 @@ class NetworkState:
             self._changed.update(*self._places.list_apps(node_uid).values())
 
     def _put_workload(self, workload_id: str) -> bool:
-        """Follow a workload; return whether it has names or ports, or had them."""
+        """Follow a workload; return whether it has names or ports that others may use, or had them."""
         before, row = self._workloads.pop(workload_id, None), self._cluster.workloads.get(workload_id)
+        if (known := row or before) and known.fleet_role:
+            return self._put_on_device(workload_id, row)
         had_ended = workload_id in self._ended
         self._ended.discard(workload_id)
         if row is not None and (row.spec.ports or app_of(row.spec)):
@@ -214,6 +232,19 @@ class NetworkState:
             del self._reports[workload_id]
         return before is not None
 
+    def _put_on_device(self, workload_id: str, row: WorkloadRecord | None) -> bool:
+        """Follow a workload of a fleet; return whether that changes what the fleet reaches."""
+        hosts = frozenset(self._cluster.replicas(workload_id).homes if row else ())
+        earlier = self._places.put_workload(workload_id, app_of(row.spec) if row else "", hosts)
+        self.touched.update(earlier, hosts)
+        if row and hosts:
+            self._workloads[workload_id] = row
+            self._reports.setdefault(workload_id, {})
+            self._changed.add(workload_id)
+        else:
+            self._reports.pop(workload_id, None)
+        return self._stand_ins.put(self.directory, workload_id, row if hosts else None)
+
     def put_report(self, node_uid: str, report: net.NetworkReport) -> None:
         """Keep a node's report within its limits, if the node has that workload."""
         row = self._workloads.get(report.workload_id)
@@ -230,7 +261,10 @@ class NetworkState:
             printable(report.names, net.MOST_TEXT),
         )
         self._changed.add(row.workload_id)
-        self.version += 1
+        if row.is_on_device:
+            self.touched.add(node_uid)
+        else:
+            self.version += 1
 
     def put_hello(self, node_uid: str, hello: net.NetworkHello) -> None:
         """Keep where a node listens for others, and whom it knows."""
@@ -239,9 +273,9 @@ class NetworkState:
         hosts = (*told, self._cluster.nodes[node_uid].seen)
         usable = dict.fromkeys(filter(is_ip, hosts)) if hello.port in _PORTS else ()
         self._addresses[node_uid] = tuple(str(Address(host, hello.port)) for host in usable)
-        self._neighbours.setdefault(node_uid, set()).clear()
-        self._neighbours[node_uid].update(hello.neighbours[: net.MOST_NEIGHBOURS])
-        self.version += 1
+        self._touch_node(node_uid)
+        self._neighbours[node_uid] = {*hello.neighbours[: net.MOST_NEIGHBOURS]}
+        self._touch_node(node_uid)
 
     def introduce(self, one: str, other: str) -> bool:
         """Let two nodes connect directly, if one listens for that; return whether that is news."""
@@ -262,7 +296,11 @@ class NetworkState:
             workload_id = self._changed.pop()
             self._endpoints.pop(workload_id, None)
             apps.update(callers.get(workload_id, ()))
-            if row := self._workloads.get(workload_id):
+            if (row := self._workloads.get(workload_id)) and row.is_on_device:
+                for node_uid in self._cluster.replicas(workload_id).homes:
+                    self._places.outdate_on(node_uid, (app_of(row.spec),))
+                    self._found.get(app_of(row.spec), {}).pop(node_uid, None)
+            elif row:
                 apps.add(app_of(row.spec))
         for app in apps:
             self._places.outdate_app(app)
@@ -448,12 +486,14 @@ class NetworkState:
             for number in (net.HTTP_PORT, net.HTTPS_PORT) if proxy in running else ():
                 yield net.NodePort(proxy.workload_id, Port(number, number, proxy_protocol=True))
         member = self._cluster.groups.find(node_uid)
-        if member is None or member[1].facts.here:
+        if member is None:
             return
         # An outdated agent would open a port to anyone, whatever its list of clients says.
         is_outdated = bool(self._cluster.agents[node_uid].update_step)
         for row in running:
-            for port in () if row.stopping else row.spec.ports:
+            # The coordinator opens the ports of its own machine, but none of a fleet.
+            is_closed = row.stopping or (member[1].facts.here and not row.is_on_device)
+            for port in () if is_closed else row.spec.ports:
                 is_anywhere = (
                     not port.address or port.address in {ANY_IPV4, "::"} or is_loopback(port.address)
                 )

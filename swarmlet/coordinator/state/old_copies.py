@@ -23,12 +23,16 @@ def is_leftover(cluster: ClusterState, node_uid: str, key: Key) -> bool:
     """Return whether another node has a newer copy of a volume, and its replica was not sent back here."""
     copies = cluster.homes.copies(key)
     own = copies.get(node_uid)
-    if own is None or all(other.used_ms <= own.used_ms for other in copies.values()):
+    if (
+        own is None
+        or is_of_daemon(cluster, key)
+        or all(other.used_ms <= own.used_ms for other in copies.values())
+    ):
         return False
     record = last_record(cluster, key)
     if record and not is_live(record) and record.created_ms < max(one.used_ms for one in copies.values()):
         record = None  # a job that is done does not run where its data has gone
-    return not is_of_daemon(cluster, key) and (record is None or record.node_uid != node_uid)
+    return record is None or record.node_uid != node_uid
 
 
 def rank_copies(
@@ -45,13 +49,15 @@ def rank_copies(
 
 
 def _rank(cluster: ClusterState, node_uid: str, volume: Kept, *, is_changed: bool) -> int:
+    if is_of_daemon(cluster, volume.key):
+        return volume.used_ms
     copies = cluster.homes.copies(volume.key)
     own = copies[node_uid].used_ms if node_uid in copies else 0
     newest = max((copy.used_ms for uid, copy in copies.items() if uid != node_uid), default=0)
     if not is_changed and is_leftover(cluster, node_uid, volume.key):
         return own
     # A copy that was never used has only arrived for a move.
-    if not volume.used_ms or (volume.used_ms == own > newest) or is_of_daemon(cluster, volume.key):
+    if not volume.used_ms or volume.used_ms == own > newest:
         return volume.used_ms
     if (record := last_record(cluster, volume.key)) is None or is_changed:
         return max(volume.used_ms, own if newest else 0)

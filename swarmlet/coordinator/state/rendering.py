@@ -14,6 +14,7 @@ from swarmlet.coordinator.apps.definitions import (
 from swarmlet.coordinator.apps.records import Definition, DefinitionKey, Instance, PullSchedule, Target
 from swarmlet.coordinator.apps.targets import find_definition_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.device_values import fill_in
 from swarmlet.coordinator.state.instances import find_latest, list_members
 from swarmlet.model.records import InstanceId, WorkloadRecord
 from swarmlet.model.spec import Mode
@@ -41,16 +42,25 @@ def render_service(
         return None
     row = find_latest(cluster, instance.instance_id, service)
     if row is None or row.rollout.dropped:
-        return cluster.unseal(definition.record)
+        return _open_definition(cluster, instance, definition)
     if not is_job(definition) and (version := find_version(cluster, instance, row, revision)):
         spec = cluster.whole_spec(row.workload_id, version)
     else:
         present = find_definition(cluster, instance, service, find_definition_of(instance, row, row.version))
-        spec = cluster.unseal(definition.record)
+        spec = _open_definition(cluster, instance, definition)
         spec = with_settings_change(spec, present.record.spec, row.spec) if present else spec
     spec = with_learnt_digest(spec, row.spec)
     is_everywhere = Mode.DAEMON in {spec.mode, row.spec.mode}
     return replace(with_schedule_of(spec, row.spec), replicas=spec.replicas if is_everywhere else row.wanted)
+
+
+def _open_definition(cluster: ClusterState, instance: Instance, definition: Definition) -> WorkloadSpec:
+    """Return a definition with its variables; on a device of a fleet, with those of that device."""
+    spec, node = (
+        cluster.unseal(definition.record),
+        instance.device and cluster.nodes[instance.device.node_uid],
+    )
+    return fill_in(cluster.keys, cluster.apps.fleets[instance.app_id], node, spec, set()) if node else spec
 
 
 def find_definition(

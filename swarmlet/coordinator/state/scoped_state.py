@@ -24,7 +24,7 @@ from swarmlet.coordinator.state.volume_locations import Homes
 from swarmlet.coordinator.store.results import Result
 from swarmlet.model.devices import Lent
 from swarmlet.model.membership import PAST
-from swarmlet.model.records import AssignmentRecord, NodeRecord, VersionRecord, WorkloadRecord
+from swarmlet.model.records import AssignmentRecord, InstanceId, NodeRecord, VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Obstacle
 from swarmlet.model.volumes import Kept, Key
 from swarmlet.model.workload import WorkloadSpec
@@ -63,7 +63,7 @@ class _WholeHomes(Homes):
 
 
 class Section(ClusterState):
-    """The nodes with a label, and the workloads that require it.
+    """The nodes with a label, the workloads that require it, and the fleets on those nodes.
 
     Args:
         whole: The whole cluster state.
@@ -92,7 +92,7 @@ class Section(ClusterState):
         """Load everything that belongs to the section."""
         whole = self._whole
         super().__init__(whole.cluster)
-        self.homes = _WholeHomes(whole.homes)
+        self._homes = _WholeHomes(whole.homes)
         # Shared, because they are read only by uids of nodes in the section.
         self.health, self.ailments, self.agents = whole.health, whole.ailments, whole.agents
         self.listening, self.closed_ports = whole.listening, whole.closed_ports
@@ -100,9 +100,15 @@ class Section(ClusterState):
         for node in whole.nodes.values():
             if has_node(self._scope, node):
                 self.put_node(self._shown_node(node))
-        for workload in whole.workloads.values():
+        self._devices_seen = self._list_devices()
+        on_devices = (key for one in self._devices_seen for key in whole.names.of_instance(one))
+        for workload in (*whole.listed.values(), *map(whole.workloads.__getitem__, sorted(on_devices))):
             if self._has_workload(workload):
                 self._add_workload(workload)
+
+    def _list_devices(self) -> set[InstanceId]:
+        """Return the instances that fleets have on the section's nodes."""
+        return {key for uid in self.nodes for key in self.apps.list_on_node(uid).values()}
 
     def follow(self, result: Result) -> None:
         """Apply the changes of a command, after the whole cluster state has applied them."""
@@ -117,6 +123,9 @@ class Section(ClusterState):
         for node in nodes:
             if has_node(self._scope, node):
                 self.put_node(self._shown_node(node))
+        if (result.instances or nodes) and self.apps.fleets and self._list_devices() != self._devices_seen:
+            self._reload()
+            return
         for workload in workloads:
             if self._has_workload(workload):
                 self._add_workload(workload)
@@ -141,6 +150,13 @@ class Section(ClusterState):
 
     def _has_workload(self, workload: WorkloadRecord) -> bool:
         """Return whether a workload belongs to the section, also in a version that waits for its window."""
+        if workload.is_pattern:
+            instance = self.apps.instances.get(workload.instance)
+            return instance is not None and any(
+                instance.app_id in self.apps.list_on_node(uid) for uid in self.nodes
+            )
+        if workload.is_on_device:
+            return workload.instance in self._devices_seen
         following = self._whole.next_version(workload.workload_id)
         specs = [workload.spec] if following is None else [workload.spec, following.spec]
         return all(has_workload(self._scope, spec) for spec in specs)

@@ -359,7 +359,8 @@ class ServiceDirectory:
                     missed[target.service, name] = Missed(row, name, holder.row)
         # An external name that leads nowhere concerns its own namespace alone.
         named = (one for one in _named(holders) if one.row.spec.app == app or not one.leads_inward)
-        needed = [one for one in named if any(needs(row, one) for row in members)]
+        # On a device, the engine alone resolves its fleet's names, so none leads to another device.
+        needed = [one for one in named if not one.row.fleet_role and any(needs(row, one) for row in members)]
         own = sum(target.row.spec.app == app for target in needed)
         needed.sort(key=lambda target: target.row.spec.app != app)
         room = max(own, MOST_TARGETS)
@@ -389,7 +390,9 @@ class ServiceDirectory:
     def _list_shared(self, networks: Iterable[str]) -> list[tuple[WorkloadRecord, str, str]]:
         """Return all shared names, each after its network, of the services in some networks, oldest first."""
         rows = {row.workload_id: row for key in sorted(networks) for row in self._sharing.get(key, ())}
-        serving = sorted(filter(serves, rows.values()), key=_rank_by_age)
+        serving = sorted(
+            (row for row in rows.values() if serves(row) and not row.fleet_role), key=_rank_by_age
+        )
         return [(row, *name) for row in serving for name in self._shared_by(row)]
 
     def _of_others(self, app: str) -> Iterator[Target]:
@@ -406,6 +409,8 @@ class ServiceDirectory:
         return {self._scopes_of(backend.row) for backend in target.backends}
 
     def _scopes_of(self, row: WorkloadRecord) -> frozenset[str]:
+        if row.fleet_role:  # its technicians see it, but decide nothing about what it reaches
+            return frozenset()
         if row.workload_id not in self._scopes_by_id:
             scopes = (scope for scope in self.scopes if has_workload(scope, row.spec))
             self._scopes_by_id[row.workload_id] = frozenset(scopes)

@@ -193,7 +193,7 @@ class Service(NamedTuple):
 def running_services(cluster: ClusterState, askable: Iterable[str]) -> list[Service]:
     """Return the services that have running replicas on the ``askable`` nodes."""
     nodes, found = set(askable), []
-    for row in cluster.workloads.values():
+    for row in cluster.listed.values():
         if not row.stopping and keeps_running(row.spec):
             on_nodes = (one for one in cluster.latest(row.workload_id).values() if one.node_uid in nodes)
             if replicas := [one for one in on_nodes if one.state is AssignmentState.RUNNING]:

@@ -30,7 +30,7 @@ def list_unguarded(
         bind: The address of the published ports that name none.
         is_only_here: Says whether only the coordinator's machine runs and publishes the workload with an id.
     """
-    for row in cluster.workloads.values():
+    for row in cluster.listed.values():
         spec = row.spec
         if spec.guarded or not (spec.ports or spec.domains) or row.stopping or is_over(cluster, row):
             continue

@@ -8,7 +8,7 @@ volumes, and those of removed nodes, are known apart from these (``lost_volumes.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from collections.abc import Set as AbstractSet
 
 from msgspec import UNSET
@@ -22,13 +22,20 @@ from swarmlet.model.volumes import Kept, Key
 class Homes:
     """The reported volumes by workload and replica."""
 
-    def __init__(self) -> None:
+    def __init__(self, nodes: Iterable[NodeRecord] = (), workloads: Iterable[WorkloadRecord] = ()) -> None:
         self._reported: defaultdict[tuple[str, int], dict[str, int]] = defaultdict(dict)
         self._numbers: defaultdict[str, set[int]] = defaultdict(set)
         self._named: defaultdict[str, set[str]] = defaultdict(set)
         self._copies: defaultdict[Key, dict[str, Kept]] = defaultdict(dict)
         self._lost: dict[str, set[Key]] = {}
         self._keys: defaultdict[str, set[Key]] = defaultdict(set)
+        self._losers: defaultdict[Key, set[str]] = defaultdict(set)
+        #: The removed nodes whose records still have volumes.
+        self.past_keepers: set[str] = set()
+        for node in nodes:
+            self.put_node(None, node)
+        for workload in workloads:
+            self.put_workload(workload)
 
     def put_node(self, before: NodeRecord | None, node: NodeRecord) -> set[str]:
         """Update the volumes of a node, and return their workloads' names if any has changed.
@@ -38,13 +45,19 @@ class Homes:
         old_volumes, new_volumes = (() if before is None else known_on(before)), known_on(node)
         if old_volumes == new_volumes:
             return set()
+        (self.past_keepers.add if new_volumes and node.state in PAST else self.past_keepers.discard)(
+            node.node_uid
+        )
         for volume in old_volumes:
+            self._losers[volume.key].discard(node.node_uid)
             self._reported[volume.workload, volume.replica].pop(node.node_uid, None)
             self._copies[volume.key].pop(node.node_uid, None)
         for volume in new_volumes:
             self._copies[volume.key][node.node_uid] = volume
             self._keys[volume.workload].add(volume.key)
-            if not volume.lost:
+            if volume.lost:
+                self._losers[volume.key].add(node.node_uid)
+            else:
                 self._numbers[volume.workload].add(volume.replica)
                 by_node = self._reported[volume.workload, volume.replica]
                 by_node[node.node_uid] = max(volume.used_ms, by_node.get(node.node_uid, 0))
@@ -54,7 +67,7 @@ class Homes:
 
     def _update_lost(self, key: Key) -> None:
         keys = self._lost.pop(key[0], set()) - {key}
-        if any(volume.lost for volume in self._copies[key].values()):
+        if self._losers[key]:
             keys.add(key)
         if keys:
             self._lost[key[0]] = keys
@@ -112,3 +125,8 @@ def known_on(node: NodeRecord) -> tuple[Kept, ...]:
     if volumes is UNSET:
         return ()
     return tuple(replace(volume, lost=True) for volume in volumes) if node.state in PAST else volumes
+
+
+def precedes(earlier: NodeRecord, node: NodeRecord) -> bool:
+    """Return whether a node has taken the place or the name of a removed one."""
+    return earlier.state in PAST and (earlier.replaced_by == node.node_uid or earlier.name == node.name)

@@ -10,6 +10,8 @@ from swarmlet.coordinator.state.instances import list_users
 from swarmlet.coordinator.state.names import find_owner, is_over, list_newest_first, shown_name
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.errors import Code, error
+from swarmlet.model.fleets import at_node
+from swarmlet.model.records import NodeRecord
 from swarmlet.model.volumes import Key
 from swarmlet.model.workload import WorkloadSpec
 
@@ -82,3 +84,11 @@ def _find_app_with_data(cluster: ClusterState, name: str) -> WorkloadSpec | None
     )
     owners = (find_owner(cluster, name, volume.name) for volume in stored)
     return next((owner for owner in owners if owner and owner.app), None)
+
+
+def name_backed_up(cluster: ClusterState, node: NodeRecord, key: Key) -> str:
+    """Return the name under which a volume on a node is backed up; each device of a fleet has its own."""
+    user = find_user(cluster, key)
+    if user is None or not user.app:
+        return key[0]
+    return at_node(user.app, node.name if cluster.apps.find_fleet(user.app) else None)

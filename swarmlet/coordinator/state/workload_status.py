@@ -31,7 +31,8 @@ class WorkloadStatus(NamedTuple):
 
     ``running`` and ``succeeded`` count replicas; ``exit_code`` is set once the workload finished by itself.
     ``is_down`` as :func:`is_down` says. ``views/conditions.py`` adds ``condition`` and ``listens``.
-    ``unplaced`` has the nodes that lack a daemon's replica, by uid, each with the reason.
+    ``unplaced`` has the nodes that lack a daemon's replica, by uid, each with the reason. ``devices`` is
+    the size of the fleet, if the workload is a pattern.
     """
 
     state: WorkloadState
@@ -45,6 +46,7 @@ class WorkloadStatus(NamedTuple):
     condition: str = ""
     listens: bool | None = None
     unplaced: Mapping[str, str] = {}
+    devices: int | None = None
 
     def because(self, reason: str, cause: Cause = NO_CAUSE) -> WorkloadStatus:
         """Return this status with another reason."""

@@ -34,7 +34,7 @@ WHOLE_RECORDS: Final = 1_000_000
 FREQUENT: Final = frozenset(
     {"node-transition", "suspect-nodes", "report-observed", "update-node", "prune", "count-tries"}
     | {"expire-nodes", "forget-nodes", "expire-dismissals", "record-notices", "keep-pasted-file"}
-    | {"put-operation"}
+    | {"put-operation", "step-device"}
 )
 
 

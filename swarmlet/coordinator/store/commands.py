@@ -18,6 +18,7 @@ import msgspec
 from swarmlet.coordinator.apps.operations import OperationKind
 from swarmlet.coordinator.store.backup_records import BACKUP
 from swarmlet.coordinator.store.command import Command
+from swarmlet.coordinator.store.fleet_commands import FleetCommand
 from swarmlet.coordinator.store.update_commands import NodeUpdateCommand, StopNodeUpdate, UpdateCoordinator
 from swarmlet.coordinator.store.work_commands import (
     AdoptApps,
@@ -539,6 +540,7 @@ AnyCommand = (
     | KeepPastedFile
     | AdoptApps
     | PutOperation
+    | FleetCommand
 )
 
 #: Commands that are recorded even on a full disk, from the reserve (N9): refusals, states of nodes and their

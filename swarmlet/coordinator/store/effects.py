@@ -88,6 +88,11 @@ class Effects:
         if desired:
             self._desired[node_uid] = None
 
+    def desire(self, node_uid: str) -> None:
+        """Record that a node must get its desired state again, although no assignment has changed."""
+        self._changed = True
+        self._desired[node_uid] = None
+
     def deny(self, serial: str) -> None:
         """Record a certificate that is refused from now on."""
         self._changed = True

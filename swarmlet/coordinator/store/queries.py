@@ -282,9 +282,10 @@ def blocked_nodes(db: sqlite3.Connection, fingerprint: str) -> tuple[NodeRecord,
 # ---- workloads
 
 
-def workloads(db: sqlite3.Connection) -> tuple[WorkloadRecord, ...]:
-    """Return all workloads, newest first."""
-    cursor = db.execute(f"SELECT {rows.WORKLOAD} FROM workload ORDER BY created_ms DESC, workload_id")  # noqa: S608
+def workloads(db: sqlite3.Connection, *, with_devices: bool = True) -> tuple[WorkloadRecord, ...]:
+    """Return all workloads, newest first; by default also those on the devices of fleets."""
+    clause = "WHERE ? OR fleet_role <> 'device' ORDER BY created_ms DESC, workload_id"
+    cursor = db.execute(f"SELECT {rows.WORKLOAD} FROM workload {clause}", (with_devices,))  # noqa: S608
     return tuple(map(rows.workload, cursor))
 
 
@@ -378,12 +379,13 @@ def epoch(db: sqlite3.Connection, workload_id: str, replica: int) -> int:
 
 def users(db: sqlite3.Connection, things: str) -> defaultdict[tuple[Any, ...], list[str]]:
     """Return the names of the workloads that need each of :data:`IMAGES` or :data:`SECRETS`."""
-    names_by_thing = defaultdict(list)
+    names_by_thing = defaultdict[tuple[Any, ...], list[str]](list)
     query = f"WITH specs AS ({_SPECS}) SELECT DISTINCT * FROM ({things}) ORDER BY name"  # noqa: S608 - own text
     for workload_id, name, *thing in db.execute(query).fetchall():
-        if not is_over(db, workload_id):
+        # All devices of a fleet have the same names.
+        if name not in names_by_thing[tuple(thing)][-1:] and not is_over(db, workload_id):
             names_by_thing[tuple(thing)].append(name)
-    return names_by_thing
+    return defaultdict(list, {thing: names for thing, names in names_by_thing.items() if names})
 
 
 def defined_images(db: sqlite3.Connection) -> set[str]:
@@ -406,20 +408,25 @@ def images(db: sqlite3.Connection) -> tuple[ImageRecord, ...]:
 
 
 def secret(db: sqlite3.Connection, name: str, version: int | None = None) -> SecretRecord | None:
-    """Return a version of a secret, the newest by default; ``used_by`` stays empty."""
-    row = db.execute(
-        f"SELECT {rows.SECRET} FROM secret WHERE name = ?1 AND version = coalesce(?2, version)"  # noqa: S608 - own text
-        " ORDER BY version DESC LIMIT 1",
-        (name, version),
-    ).fetchone()
+    """Return a version of a secret, by default the cluster's newest; ``used_by`` stays empty."""
+    condition = "?2 IS NULL AND NOT is_own" if version is None else "version = ?2"
+    query = f"SELECT {rows.SECRET} FROM secret WHERE name = ?1 AND {condition} ORDER BY version DESC LIMIT 1"  # noqa: S608
+    row = db.execute(query, (name, version)).fetchone()
     return None if row is None else SecretRecord(*row)
 
 
+def last_secret_version(db: sqlite3.Connection, name: str) -> int:
+    """Return the highest version that a secret has for the cluster or for any node; 0 if it has none."""
+    return int(
+        db.execute("SELECT coalesce(max(version), 0) FROM secret WHERE name = ?", (name,)).fetchone()[0]
+    )
+
+
 def secrets(db: sqlite3.Connection, only: str | None = None) -> tuple[SecretRecord, ...]:
-    """Return every kept version of all secrets, or ``only`` of one, by name and the newest of each first."""
+    """Return every kept version of the cluster's secrets, or ``only`` of one, by name and newest first."""
     used_by = users(db, SECRETS)
-    where, values = ("", ()) if only is None else ("WHERE name = ?", (only,))
-    query = f"SELECT {rows.SECRET} FROM secret {where} ORDER BY name, version DESC"  # noqa: S608 - own text
+    where, values = ("", ()) if only is None else ("AND name = ?", (only,))
+    query = f"SELECT {rows.SECRET} FROM secret WHERE NOT is_own {where} ORDER BY name, version DESC"  # noqa: S608 - own text
     cursor = db.execute(query, values)
     return tuple(
         # A reference without a version means the newest version.

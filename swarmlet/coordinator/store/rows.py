@@ -19,8 +19,10 @@ from swarmlet.model.membership import Availability, NodeState
 from swarmlet.model.profile import Profile
 from swarmlet.model.records import (
     AssignmentRecord,
+    FleetRole,
     ImageRecord,
     NodeRecord,
+    NodeValues,
     TokenRecord,
     VersionRecord,
     WorkloadRecord,
@@ -40,6 +42,7 @@ _profile: Final = msgspec.json.Decoder(Profile)
 _texts: Final = msgspec.json.Decoder(tuple[str, ...])
 _labels: Final = msgspec.json.Decoder(dict[str, str])
 _limits: Final = msgspec.json.Decoder(dict[str, float])
+_values: Final = msgspec.json.Decoder(NodeValues)
 _spec: Final = msgspec.json.Decoder(WorkloadSpec)
 _rollout: Final = msgspec.json.Decoder(Rollout)
 _sizes: Final = msgspec.json.Decoder(dict[str, int])
@@ -56,14 +59,15 @@ _packed: Final = msgspec.msgpack.Encoder()
 NODE: Final = (
     "node_uid, name, state, state_since_ms, state_reason, availability, profile, capabilities, labels, "
     "limits, version, boot_id, seen, joined_ms, jti, serial, next_serial, not_after_ms, replaced_by, "
-    "readmitted_ms, remove_after_s"
+    "readmitted_ms, remove_after_s, own_values"
 )
 TOKEN: Final = (
     "jti, claims, created_ms, created_by, expires_ms, max_uses, uses, revoked_ms, labels, replaces, "  # noqa: S105 - columns
     "remove_after_s"
 )
 WORKLOAD: Final = (
-    "workload_id, spec, created_ms, created_by, stopping, pending_reason, env, version, rollout, instance_id"
+    "workload_id, spec, created_ms, created_by, stopping, pending_reason, env, version, rollout, instance_id,"
+    " fleet_role"
 )
 VERSION: Final = "workload_id, version, spec, env"
 IMAGE: Final = "name, digest, size, platforms, content, pushed_ms, pushed_by, current"
@@ -77,8 +81,8 @@ LOG: Final = "seq, at_ms, actor, kind, audited, payload, digest, previous, hash"
 
 def node(row: Row) -> NodeRecord:
     """Return the node in a row of :data:`NODE`."""
-    (uid, name, state, since, reason, availability, profile, capabilities, labels, limits, *rest) = row
-    return NodeRecord(
+    (uid, name, state, since, reason, availability, profile, capabilities, labels, limits, *rest, own) = row
+    record = NodeRecord(
         uid,
         name,
         NodeState(state),
@@ -91,6 +95,7 @@ def node(row: Row) -> NodeRecord:
         _limits.decode(limits),
         *rest,
     )
+    return msgspec.structs.replace(record, values=_values.decode(own)) if own else record
 
 
 def _shared_profile(text: str) -> Profile:
@@ -134,7 +139,7 @@ def token(row: Row, nodes: tuple[str, ...]) -> TokenRecord:
 
 def workload(row: Row) -> WorkloadRecord:
     """Return the workload in a row of :data:`WORKLOAD`."""
-    workload_id, spec, created_ms, created_by, stopping, reason, env, version, rollout, instance_id = row
+    workload_id, spec, created_ms, created_by, stopping, reason, env, version, rollout, instance, role = row
     return WorkloadRecord(
         workload_id,
         _spec.decode(spec),
@@ -145,7 +150,8 @@ def workload(row: Row) -> WorkloadRecord:
         None if env is None else closed_env(env),
         version,
         _UNTOUCHED if rollout is None else _rollout.decode(rollout),
-        instance_id,
+        instance,
+        FleetRole(role),
     )
 
 

@@ -526,6 +526,17 @@ MIGRATIONS: Final[tuple[tuple[str, ...], ...]] = (
         ) STRICT
         """,
     ),
+    # Fleets. A secret that is_own belongs to the node whose own_values have its version.
+    (
+        "ALTER TABLE app ADD COLUMN fleet TEXT",
+        "ALTER TABLE instance ADD COLUMN node_uid TEXT NOT NULL DEFAULT ''",
+        "DROP INDEX instance_by_app",
+        "CREATE INDEX instance_by_app ON instance (app_id, node_uid)",
+        "CREATE INDEX instance_by_node ON instance (node_uid)",
+        "ALTER TABLE workload ADD COLUMN fleet_role TEXT NOT NULL DEFAULT ''",
+        "ALTER TABLE node ADD COLUMN own_values TEXT",
+        "ALTER TABLE secret ADD COLUMN is_own INTEGER NOT NULL DEFAULT 0 CHECK (is_own IN (0, 1))",
+    ),
 )
 
 VERSION: Final = len(MIGRATIONS)

@@ -6,10 +6,11 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.operations import Operation, Progress
-from swarmlet.coordinator.apps.records import Aim
+from swarmlet.coordinator.apps.records import Aim, Device, Fleet
 from swarmlet.coordinator.store.command import Command
+from swarmlet.model.fleets import FleetSettings
 from swarmlet.model.pulls import Pulled
-from swarmlet.model.records import VersionRecord, WorkloadRecord
+from swarmlet.model.records import InstanceId, VersionRecord, WorkloadRecord
 from swarmlet.model.requests import AppSource
 from swarmlet.model.rollout import Dropped, Rollout
 from swarmlet.model.spec import Secret
@@ -109,12 +110,22 @@ class Adjust(msgspec.Struct, frozen=True):
         return cls(row.workload_id, row.version, replace(row.spec, pulled=pulled, replicas=row.wanted))
 
 
+class FleetDeployment(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What a user says of a fleet when deploying it: its settings, and the conditions for test devices."""
+
+    settings: FleetSettings
+    canary: tuple[str, ...] = ()
+
+
 class Deploy(Command, frozen=True, kw_only=True, tag="deploy"):
     """Change the workloads of an application as requested, all of them or none.
 
     ``steer`` changes the number of replicas, ``adjust`` parts that nodes do not get. Neither needs a new
     version. With ``dropped`` the stopped workloads leave the application. ``source`` is the project that
     the application comes from now. Without an ``aim`` its services keep their definitions, as at a restart.
+
+    In a fleet it changes the pattern, unless it names the ``instance`` of a device. ``device`` is then the
+    new record of that, and ``reverted`` is the fleet's record after a rollout that has failed.
     """
 
     app: str
@@ -127,6 +138,10 @@ class Deploy(Command, frozen=True, kw_only=True, tag="deploy"):
     source: AppSource | msgspec.UnsetType = msgspec.UNSET
     aim: Aim | msgspec.UnsetType = msgspec.UNSET
     operation: Progress = msgspec.UNSET
+    fleet: FleetDeployment | msgspec.UnsetType = msgspec.UNSET
+    reverted: Fleet | msgspec.UnsetType = msgspec.UNSET
+    instance: InstanceId | msgspec.UnsetType = msgspec.UNSET
+    device: Device | msgspec.UnsetType = msgspec.UNSET
 
 
 class PutOperation(Command, frozen=True, kw_only=True, tag="put-operation"):
@@ -166,18 +181,22 @@ class SetSecret(Command, frozen=True, kw_only=True, tag="set-secret"):
 
     ``version`` is that of the newest value if the value is the same, else the Unix millisecond of the change.
     So no two values share a version, not even after a removal or a restore.
+
+    With ``node_uid`` the value is that node's own, and fleets use it there in place of the cluster's.
     """
 
     name: str
     version: int
     value: bytes
     update: bool = True
+    node_uid: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class RemoveSecret(Command, frozen=True, kw_only=True, tag="remove-secret"):
-    """Delete a secret, unless a workload needs it."""
+    """Delete a secret, unless a workload needs it; with ``node_uid`` only that node's own value."""
 
     name: str
+    node_uid: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class ReadSecrets(Command, frozen=True, kw_only=True, tag="read-secrets"):

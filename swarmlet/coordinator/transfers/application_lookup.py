@@ -17,6 +17,7 @@ from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.coordinator.transfers.host_folders import MOST_UNNAMED, is_common, is_included
 from swarmlet.link.stream_targets import CopiedFolder, Owner
 from swarmlet.model.backup_layout import ON_NODE, Origin
+from swarmlet.model.fleets import at_node
 from swarmlet.model.membership import PAST
 from swarmlet.model.names import to_node_name
 from swarmlet.model.records import NodeRecord, WorkloadRecord
@@ -26,15 +27,19 @@ from swarmlet.model.workload import WorkloadSpec, ends_by_itself, for_node
 
 
 class Application(NamedTuple):
-    """The workloads of an application, or one workload that has none; ``name`` is that of its backups."""
+    """The workloads of an application, or one workload that has none; ``name`` is that of its backups.
+
+    Each device of a fleet counts as an application, whose ``place`` is the name of its node.
+    """
 
     name: str
     workloads: tuple[WorkloadRecord, ...]
+    place: str = ""
 
     @property
     def title(self) -> str:
         """The name that users have given it; ``my_app`` and ``my-app`` have the same ``name``."""
-        return self.workloads[0].spec.app or self.name
+        return at_node(self.workloads[0].spec.app, self.place) or self.name
 
 
 def make_origin(cluster: ClusterState, app: str) -> Origin:
@@ -54,7 +59,8 @@ def application_named(cluster: ClusterState, app: str) -> Application | None:
     # Stopping an application leaves its ended tasks.
     stopped = tuple(row for row in newest if not row.rollout.dropped) or tuple(newest)
     workloads = stopped if all(is_over(cluster, row) for row in present) else present
-    return Application(backup_name_of(app), workloads) if app and workloads else None
+    place = cluster.place if workloads and workloads[0].is_on_device else ""
+    return Application(backup_name_of(at_node(app, place)), workloads, place) if app and workloads else None
 
 
 def application_of(cluster: ClusterState, workload: WorkloadRecord) -> Application:

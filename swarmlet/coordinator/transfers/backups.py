@@ -96,7 +96,7 @@ def backup_warnings(cluster: ClusterState, application: Application) -> tuple[Wa
     owners = owners_by_node(cluster, application)
     warnings: list[WarningText] = []
     every = [owner for on_node in owners.values() for owner in on_node]
-    copied = {volume.key for node in cluster.nodes.values() for volume in volumes_on(node, every)}
+    copied = {volume.key for node in cluster.list_keepers() for volume in volumes_on(node, every)}
     first = application.workloads[0]
     ids = cluster.names.of_instance(first.instance) or {first.workload_id}
     specs = (cluster.workloads[key].spec for key in ids)
@@ -104,7 +104,7 @@ def backup_warnings(cluster: ClusterState, application: Application) -> tuple[Wa
     stopped = stopped_with_data(cluster, application)
     left_out = {
         f"{own_names[volume.workload]}/{volume.name}{f' of replica {volume.replica}' * bool(volume.replica)}"
-        for node in cluster.nodes.values()
+        for node in cluster.list_keepers()
         for volume in volumes_of(node)
         if volume.workload in own_names and volume.key not in copied and not volume.folder
         if own_names[volume.workload] not in stopped
@@ -186,12 +186,18 @@ def senders(steps: Steps, application: Application) -> dict[str, Open]:
                 node=node.name,
                 detail="the node is offline, so its volumes cannot be backed up",
             )
-        _refuse_namesakes(node, on_node)
         for copied in (owner.folder for owner in on_node if owner.folder and owner.folder.most_bytes):
             refuse_shared(cluster, application.workloads, node, copied.folder)
-        target = ExportTarget(on_node, node.name, commands=_commands(cluster, application, node_uid))
-        found[node.name] = steps.opener(node_uid, target)
+        found[node.name] = steps.opener(node_uid, make_export(cluster, application, node, on_node))
     return found
+
+
+def make_export(
+    cluster: ClusterState, application: Application, node: NodeRecord, owners: tuple[Owner, ...]
+) -> ExportTarget:
+    """Return the sender of an application's volumes on one node, or refuse them."""
+    _refuse_namesakes(node, owners)
+    return ExportTarget(owners, node.name, commands=_commands(cluster, application, node.node_uid))
 
 
 def _refuse_namesakes(node: NodeRecord, owners: Sequence[Owner]) -> None:
@@ -237,9 +243,9 @@ def backed_up_trees(cluster: ClusterState, application: Application) -> tuple[st
     return tuple(trees)
 
 
-async def list_backups(steps: Steps, lender: NodeRecord, folder: str) -> list[BackupView]:
-    """Return the newest backups in a host folder, of all applications; raises as :meth:`Steps.ask`."""
-    target = BackupsTarget(folder, verified=True)
+async def list_backups(steps: Steps, lender: NodeRecord, folder: str, name: str = "") -> list[BackupView]:
+    """Return the newest backups in a host folder, at least those with a name; raises as :meth:`Steps.ask`."""
+    target = BackupsTarget(folder, verified=True, name=name)
     files = await steps.ask(lender.node_uid, target, dict[str, BackupFile])
     return [*filter(None, (describe_backup(name, file) for name, file in files.items()))]
 

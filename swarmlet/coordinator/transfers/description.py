@@ -73,13 +73,20 @@ class Description:
 
 
 @contextlib.asynccontextmanager
-async def description_of(steps: Steps, application: Application) -> AsyncIterator[LocalEnd]:
-    """Yield the sender for an application, in the versions that were chosen for its backup."""
+async def description_of(
+    steps: Steps, application: Application, *, has_files: bool = True
+) -> AsyncIterator[LocalEnd]:
+    """Yield the sender for an application, in the versions that were chosen for its backup.
+
+    Unless it ``has_files``, the backup lacks uploads and pushed images, and serves only for its volumes.
+    """
     specs = [whole_spec_of(steps.cluster, row) for row in application.workloads]
     stored = await steps.store.read(queries.images)
-    pushed = pushed_digests(specs, stored)
+    pushed = pushed_digests(specs if has_files else [], stored)
     images = [image for image in stored if image.digest in pushed.values()]
-    digests = frozenset().union(*map(content_of, specs), *(image.content for image in images))
+    digests = frozenset().union(
+        *map(content_of, specs if has_files else []), *(image.content for image in images)
+    )
     ran = await images_of(steps, application.workloads)
     rows = application.workloads
     is_running = any(serves(row) for row in rows)  # a restore starts all of an app that was stopped

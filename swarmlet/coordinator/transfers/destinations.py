@@ -10,6 +10,7 @@ from swarmlet.coordinator.state.offsite_copier import copier_of, copying_node, m
 from swarmlet.coordinator.transfers.application_lookup import Application, application_of, backup_name_of
 from swarmlet.errors import invalid_request
 from swarmlet.model import proxy_workload
+from swarmlet.model.backup_layout import BEFORE_DEPLOY
 from swarmlet.model.membership import PAST, NodeState
 from swarmlet.model.names import few
 from swarmlet.model.notes import Note
@@ -28,7 +29,10 @@ def lenders_of(cluster: ClusterState, folder: str, name: str) -> list[NodeRecord
         for node in cluster.nodes.values()
         if node.state not in PAST
         and name in {"", node.name}
-        and any(lent.path and lent.name == folder for lent in cluster.devices(node.node_uid))
+        and (
+            (folder == BEFORE_DEPLOY and name)
+            or any(lent.path and lent.name == folder for lent in cluster.devices(node.node_uid))
+        )
     ]
 
 
@@ -51,7 +55,7 @@ def schedules(cluster: ClusterState) -> dict[str, tuple[Application, BackupPolic
     """Return the running apps that have scheduled backups, by their names."""
     return {
         (application := application_of(cluster, row)).title: (application, row.spec.backup)
-        for row in cluster.workloads.values()
+        for row in cluster.listed.values()
         if row.spec.backup and row.spec.backup.schedule and not row.stopping
     }
 
@@ -201,12 +205,12 @@ def offsite_warnings(cluster: ClusterState) -> tuple[WarningText, ...]:
 
 def _apps_with_volumes(cluster: ClusterState) -> set[str]:
     names = cluster.homes.workloads()
-    rows = (row for row in cluster.workloads.values() if row.spec.name in names and not row.stopping)
+    rows = (row for row in cluster.listed.values() if row.spec.name in names and not row.stopping)
     return {application_of(cluster, row).title for row in rows if not is_over(cluster, row)}
 
 
 def _missed_folders(cluster: ClusterState) -> Iterator[str]:
-    for row in cluster.workloads.values():
+    for row in cluster.listed.values():
         if row.spec.folders and not row.stopping and not is_over(cluster, row):
             yield from (
                 f"{folder.name} on {cluster.called(record.node_uid)}"

@@ -114,4 +114,5 @@ def make_command(
             for one, job in zip(asked, jobs, strict=True)
         ),
         aim=aim if is_restore and cluster.keeps_apps else UNSET,
+        instance=instance.instance_id if instance.device else UNSET,
     )

@@ -11,7 +11,7 @@ from swarmlet.coordinator.state.backup_folders import find_last_backup
 from swarmlet.coordinator.state.cluster_state import BackupKey, ClusterState
 from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import volumes_of
-from swarmlet.coordinator.state.volume_owners import find_user
+from swarmlet.coordinator.state.volume_owners import name_backed_up
 from swarmlet.coordinator.transfers.application_lookup import backup_name_of
 from swarmlet.coordinator.transfers.backups import list_backups
 from swarmlet.coordinator.transfers.steps import Steps
@@ -49,11 +49,10 @@ def _list_counted(cluster: ClusterState) -> Iterator[tuple[BackupKey, str]]:
     """Yield the last backup in a folder of each volume in use, with the name by which it is backed up."""
     for node in (node for node in cluster.nodes.values() if node.state not in PAST):
         for volume in (one for one in volumes_of(node) if one.verified and one.verified.node_uid):
-            user = find_user(cluster, volume.key)
-            name = user.app if user and user.app else ""
-            backup = find_last_backup(backup_name_of(name) if name else volume.workload, volume)
+            name = name_backed_up(cluster, node, volume.key)
+            backup = find_last_backup(backup_name_of(name), volume)
             if backup and not is_leftover(cluster, node.node_uid, volume.key):
-                yield backup, name or volume.workload
+                yield backup, name
 
 
 def describe_missing(cluster: ClusterState) -> Iterator[Note]:

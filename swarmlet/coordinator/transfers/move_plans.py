@@ -106,7 +106,7 @@ def _members(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> l
 def units_on(cluster: ClusterState, node: NodeRecord) -> list[Unit]:
     """Return the units that have volumes on a node."""
     found: dict[Replica, Unit] = {}
-    for row in cluster.workloads.values():
+    for row in cluster.listed.values():
         for number in row.numbers if row.spec.keeps_volumes else ():
             is_new = (row.workload_id, number) not in found and node_of(cluster, row, number) is node
             if is_new and (unit := unit_of(cluster, row, number)):

@@ -10,6 +10,7 @@ from swarmlet.coordinator.feasibility.facts import demand_of
 from swarmlet.coordinator.feasibility.filters import barred, unmet
 from swarmlet.coordinator.state.backup_folders import backup_node_state, find_last_backup
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.devices import list_views
 from swarmlet.coordinator.state.lost_volumes import loss_of, predecessors
 from swarmlet.coordinator.state.names import is_over
 from swarmlet.coordinator.state.volume_locations import known_on
@@ -67,7 +68,8 @@ def lost_on(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:
         for application, volumes in with_data_on(cluster, holder):
             if lost := {tree: volume for tree, volume in volumes.items() if volume.lost}:
                 found.setdefault(application.title, AppOnNode(application, {})).volumes.update(lost)
-    return [found[name] for name in sorted(found)]
+    views = () if cluster.place else list_views(cluster, node.node_uid)
+    return [*(found[name] for name in sorted(found)), *(one for view in views for one in lost_on(view, node))]
 
 
 def needing(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:
@@ -75,7 +77,7 @@ def needing(cluster: ClusterState, node: NodeRecord) -> list[AppOnNode]:
     found = {one.application.title: one for one in with_data_on(cluster, node)}
     pinned = (
         row
-        for row in cluster.workloads.values()
+        for row in cluster.listed.values()
         if row.spec.mode is not Mode.DAEMON and not is_over(cluster, row)
         if is_pinned_to(row.spec, node) or _is_stranded(cluster, row, node)
         if row.spec.app or not is_offsite(row.spec)
@@ -97,7 +99,7 @@ def _is_stranded(cluster: ClusterState, row: WorkloadRecord, node: NodeRecord) -
 
 
 def _applications(cluster: ClusterState, rows: Iterator[WorkloadRecord]) -> list[Application]:
-    by_age = sorted(rows, key=lambda row: row.created_ms)
+    by_age = sorted((row for row in rows if not row.is_pattern), key=lambda row: row.created_ms)
     newest = {row.spec.app or f"/{row.spec.name}": row for row in by_age}
     found = (application_of(cluster, row) for _, row in sorted(newest.items()))
     return [app for app in found if not all(row.rollout.dropped for row in app.workloads)]

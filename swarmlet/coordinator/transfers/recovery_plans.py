@@ -157,6 +157,8 @@ def extent(
             f" afterwards:  stratoswarm volume restore {backup.summary.file} --folder {folder} --replace"
         )
         return tuple(tree.partition("/")[2] for tree, key in backup.keys.items() if key in lost), (note,)
+    if app.application.place:  # a device keeps its revision
+        return (), ()
     images = {spec.name: spec.image for spec in app.specs}
     earlier = (spec for spec in backup.specs if images.get(spec.name, spec.image) != spec.image)
     notes = [f"{spec.own_name} rolls back to the image {spec.image}" for spec in earlier]

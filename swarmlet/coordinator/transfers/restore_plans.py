@@ -145,7 +145,7 @@ def refuse_present(
     """
     present = [
         (f"{owner.tree}/{volume.name}", volume, node)
-        for node in cluster.nodes.values()
+        for node in cluster.list_keepers()
         for owner in dict.fromkeys(restored.values())
         if _may_be_on(owner, node)
         for volume in volumes_on(node, [owner])
@@ -347,7 +347,7 @@ def _pin_to(spec: WorkloadSpec, node: NodeRecord) -> WorkloadSpec:
 def followers(rows: Iterable[WorkloadRecord], places: Mapping[str, Iterable[Owner]]) -> dict[Replica, str]:
     """Return the node for each replica that has restored volumes, shares one, or runs together with one."""
     homes = {(owner.workload, owner.replica): uid for uid, on_node in places.items() for owner in on_node}
-    movable = [row for row in rows if row.spec.mode is not Mode.DAEMON]
+    movable = [row for row in rows if row.spec.mode is not Mode.DAEMON and not row.is_on_device]
     together = sorted(
         list_owning(
             {(row.spec.name, n): row.spec for row in movable if row.spec.together for n in row.numbers}

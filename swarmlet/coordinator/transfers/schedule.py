@@ -8,10 +8,11 @@ each further backup would delete an older one. So the folder decides: a schedule
 from __future__ import annotations
 
 import asyncio
+import copy
 import itertools
 import shutil
 from collections.abc import Iterable, Iterator
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -20,9 +21,11 @@ from swarmlet.coordinator.apps.operations import Claim, Operation
 from swarmlet.coordinator.apps.runner import Job, Jobs
 from swarmlet.coordinator.host.time_zones import shifts_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.devices import DeviceView, find_place
 from swarmlet.coordinator.transfers import missing_backups
 from swarmlet.coordinator.transfers.application_lookup import (
     Application,
+    application_named,
     make_origin,
     owners_by_node,
     volumes_on,
@@ -32,6 +35,7 @@ from swarmlet.coordinator.transfers.backups import (
     lender_of,
     list_backups,
     stopped_with_data,
+    why_unreachable,
     without_command,
 )
 from swarmlet.coordinator.transfers.destinations import schedule_note, schedules
@@ -40,6 +44,7 @@ from swarmlet.coordinator.transfers.working_versions import for_backup, is_updat
 from swarmlet.errors import Code, SwarmletError
 from swarmlet.model.backups import BackupRequest
 from swarmlet.model.cron import next_run
+from swarmlet.model.fleets import AT_NODE, at_node
 from swarmlet.model.in_place import advise_other_tool, list_foreign_data
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
@@ -64,6 +69,10 @@ OVERDUE_S: Final = 3 * 3600
 _COMMAND_WAIT_S: Final = 120
 #: Seconds for which a backup waits for an update to succeed or fail.
 _UPDATE_WAIT_S: Final = 900
+#: The scheduled backups of devices that run at the same time; each has its own line.
+_DEVICES_AT_ONCE: Final = 8
+
+_Scheduled = dict[str, tuple[Application, BackupPolicy]]
 
 
 class _Try(NamedTuple):
@@ -92,6 +101,7 @@ def is_due(
 
     ``newest_ms`` is the time of the newest backup in the folder, if that is known.
     """
+    cluster = find_place(cluster, application.workloads[0])
     owners = owners_by_node(cluster, application).items()
     times = [
         volume.backed_up_ms for uid, on_node in owners for volume in volumes_on(cluster.nodes[uid], on_node)
@@ -99,13 +109,18 @@ def is_due(
     if not times and not any(owner.folder for _, on_node in owners for owner in on_node):
         return False
     last_ms = max(times, default=0) or min(row.created_ms for row in application.workloads)
+    return _has_passed(policy, max(last_ms, newest_ms), now_ms)
+
+
+def _has_passed(policy: BackupPolicy, since_ms: int, now_ms: int) -> bool:
+    """Return whether a schedule has had one of its times since a moment."""
     schedule = Schedule(policy.schedule, policy.timezone, shifts=shifts_of(policy.timezone, now_ms))
-    due = next_run(schedule, max(last_ms, newest_ms) // 1000)
+    due = next_run(schedule, since_ms // 1000)
     return due is not None and due <= now_ms // 1000
 
 
 class Transfers:
-    """The transfers of a coordinator. Scheduled backups run one at a time: each fills a line."""
+    """The transfers of a coordinator. Scheduled backups fill lines, so only those of devices run together."""
 
     def __init__(self, steps: Steps, tasks: asyncio.TaskGroup, scratch: Path) -> None:
         self.steps = steps
@@ -126,6 +141,14 @@ class Transfers:
         #: The services of each application whose backup waits until they run.
         self._awaited: dict[str, list[str]] = {}
         self._partial: list[Note] = []
+        #: When each device of a fleet was last found to need no backup, and by which settings.
+        self._checked: dict[str, tuple[int, BackupPolicy]] = {}
+
+    def within(self, cluster: ClusterState) -> Transfers:
+        """Return the same jobs, with the steps for the workloads of another state."""
+        other = copy.copy(self)
+        other.steps = self.steps.within(cluster)
+        return other
 
     def load(self, operations: Iterable[Operation]) -> None:
         """Take the stored operations, and hold what they hold before the scheduler's first plan."""
@@ -170,20 +193,55 @@ class Transfers:
         cluster, now_ms = self.steps.cluster, self.steps.clock.wall_ms()
         scheduled = schedules(cluster)
         self._policies = {name: policy for name, (_, policy) in scheduled.items()}
+        scheduled = self._with_devices(scheduled, now_ms)
         newest = self._newest_ms = {name: self._newest_ms.get(name, 0) for name in scheduled}
         due = [name for name, found in scheduled.items() if is_due(cluster, *found, now_ms, newest[name])]
         self._due = {name: self._due.get(name, now_ms // 1000) for name in due}
         # A backup without the command's dump would push out one that has it.
-        self._awaited = {name: without_command(cluster, scheduled[name][0]) for name in due}
-        self._partial = [
-            note for found in scheduled.values() for note in _describe_partial(cluster, found[0])
-        ]
-        if any(not last.job.view.ended for last in self._tries.values()):
-            return
-        self._tries = {name: last for name, last in self._tries.items() if name in self._due}
+        self._awaited = {
+            name: without_command(find_place(cluster, one.workloads[0]), one)
+            for name, (one, _) in scheduled.items()
+            if name in self._due
+        }
+        ordinary = (one for one, _ in scheduled.values() if not one.place)
+        self._partial = [note for one in ordinary for note in _describe_partial(cluster, one)]
+        running = {name for name, last in self._tries.items() if not last.job.view.ended}
+        self._tries = {
+            name: last for name, last in self._tries.items() if name in running or name in self._due
+        }
         for name in sorted(due, key=lambda name: self._tries[name].began_ms if name in self._tries else 0):
-            if self._may_try(scheduled[name][0], now_ms) and self._begin(*scheduled[name], now_ms):
-                return
+            alike = sum((AT_NODE in one) == (AT_NODE in name) for one in running)
+            has_room = name not in running and alike < (_DEVICES_AT_ONCE if AT_NODE in name else 1)
+            if (
+                has_room
+                and self._may_try(scheduled[name][0], now_ms)
+                and self._begin(*scheduled[name], now_ms)
+            ):
+                running.add(name)
+
+    def _with_devices(self, scheduled: _Scheduled, now_ms: int) -> _Scheduled:
+        """Return scheduled backups with the devices that are connected and due in place of each fleet."""
+        cluster, result, before = self.steps.cluster, _Scheduled(), self._checked
+        self._checked = {}
+        for name, (application, policy) in scheduled.items():
+            if not (row := application.workloads[0]).is_pattern:
+                result[name] = application, policy
+                continue
+            has_passed = cache(partial(_has_passed, policy, now_ms=now_ms))
+            for node_uid, key in cluster.apps.list_devices(
+                cluster.apps.instances[row.instance].app_id
+            ).items():
+                if key in before and before[key][1] == policy and not has_passed(before[key][0]):
+                    self._checked[key] = before[key]
+                elif node_uid in cluster.nodes and not why_unreachable(cluster, cluster.nodes[node_uid]):
+                    own = application_named(DeviceView(cluster, key), name)
+                    is_running = own is not None and not all(one.stopping for one in own.workloads)
+                    newest_ms = self._newest_ms.get(own.title, 0) if own else 0
+                    if own and is_running and is_due(cluster, own, policy, now_ms, newest_ms):
+                        result[own.title] = own, policy
+                    else:
+                        self._checked[key] = now_ms, policy
+        return result
 
     def _may_try(self, application: Application, now_ms: int) -> bool:
         name = application.title
@@ -213,10 +271,11 @@ class Transfers:
 
     async def _back_up_once(self, application: Application, policy: BackupPolicy, job: Job) -> None:
         """Back up an application, unless its folder has a backup since the last time of the schedule."""
-        steps, name = self.steps, application.title
+        steps = self.steps.within(find_place(self.steps.cluster, application.workloads[0]))
+        name = application.title
         # What it lacks is a problem for as long as that lasts.
         request = BackupRequest(folder=policy.folder, node=policy.node, keep=policy.keep, partial=True)
-        listed = await list_backups(steps, lender_of(steps.cluster, request), policy.folder)
+        listed = await list_backups(steps, lender_of(steps.cluster, request), policy.folder, application.name)
         now_ms = steps.clock.wall_ms()
         # One from the future was made by a wrong clock, and would put off all others until then.
         origin = make_origin(steps.cluster, name)
@@ -248,9 +307,7 @@ class Transfers:
                 notes.append(Note(key, f"{subject} failed, and will be retried", failure, step))
             elif (awaited := self._awaited[name]) and now_s - since_s > _COMMAND_WAIT_S:
                 why = f"{few(awaited, 3)} must be running for its backup command, but is not"
-                notes.append(
-                    Note(key, f"{subject} cannot start", why, f"stratoswarm why {name}/{awaited[0]}")
-                )
+                notes.append(Note(key, f"{subject} cannot start", why, _advise_why(name, awaited[0])))
             elif now_s - since_s > OVERDUE_S:
                 is_running = name in self._tries and not self._tries[name].job.view.ended
                 why = (
@@ -268,6 +325,11 @@ class Transfers:
         notes += filter(None, (schedule_note(self.steps.cluster, *item) for item in self._policies.items()))
         missed = {note.key: note._replace(kind=ProblemKind.BACKUP_MISSED) for note in notes}
         return (*missed.values(), *map(_describe_stalled, self.jobs.list_stalled_holders()))
+
+
+def _advise_why(title: str, service: str) -> str:
+    app, _, node = title.partition(AT_NODE)
+    return f"stratoswarm why {at_node(f'{app}/{service}', node)}"
 
 
 def _describe_partial(cluster: ClusterState, application: Application) -> Iterator[Note]:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import dataclasses
 from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass
 from typing import Final, TypeVar, cast
 
 import msgspec
@@ -66,7 +66,7 @@ Replica = tuple[str, int]
 _Answer = TypeVar("_Answer")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclasses.dataclass(frozen=True, slots=True)
 class Steps:
     """The parts of the coordinator that transfers use; ``wake`` requests a plan."""
 
@@ -81,6 +81,10 @@ class Steps:
     @property
     def _keys(self) -> DataKeys:
         return cast("DataKeys", self.cluster.keys)  # only the state of a test may have none
+
+    def within(self, cluster: ClusterState) -> Steps:
+        """Return the steps for the workloads of another state, such as that of one device."""
+        return dataclasses.replace(self, cluster=cluster)
 
     def opener(self, node_uid: str, target: AnyTarget) -> Open:
         """Return a function that opens a target on a node."""

@@ -43,6 +43,8 @@ def with_condition(
     cluster: ClusterState, row: WorkloadRecord, status: WorkloadStatus, now_ms: int
 ) -> WorkloadStatus:
     """Return a status with its condition, and with the reason for that."""
+    if row.is_pattern:
+        return status
     if status.cause.kind == CauseKind.UNSEEN and status.state in _ACTIVE and not status.running:
         return status._replace(condition=Condition.UNKNOWN)
     if row.spec.mode is Mode.CRON:

@@ -105,7 +105,7 @@ def lost_volume_notes(cluster: ClusterState) -> Iterator[Note]:
 
 def spread_notes(cluster: ClusterState) -> Iterator[Note]:
     """Yield a note for each service that should spread by a label that no node has, as after a typo."""
-    for row in cluster.workloads.values():
+    for row in cluster.listed.values():
         spec = row.spec
         # Helm charts name such labels by default.
         if not spec.spread_by or spec.pod or row.stopping or row.wanted < 2 or not keeps_running(spec):
@@ -123,7 +123,7 @@ def spread_notes(cluster: ClusterState) -> Iterator[Note]:
 
 def pin_notes(cluster: ClusterState) -> Iterator[Note]:
     """Yield a note for each service that is still pinned to the old name of its renamed node."""
-    for row in cluster.workloads.values():
+    for row in cluster.listed.values():
         if row.stopping or row.rollout.active or not keeps_running(row.spec) or not pin_of(row.spec):
             continue
         records = filter(is_live, cluster.latest(row.workload_id).values())
@@ -139,7 +139,7 @@ def pin_notes(cluster: ClusterState) -> Iterator[Note]:
 
 def _failed_pulls(cluster: ClusterState) -> Iterator[str]:
     """Yield a note for each workload that pulls at set times and whose last update failed."""
-    for row in cluster.workloads.values():
+    for row in cluster.listed.values():
         pulled = row.spec.pulled
         if pulled and pulled.every and has_failed_update(row):
             name = row.spec.full_name
@@ -158,7 +158,7 @@ async def counts(cluster: ClusterState) -> tuple[dict[str, int], dict[str, int]]
 
     members = [node for node in cluster.nodes.values() if node.state not in PAST]
     nodes = await _counted(members, lambda node: node.state.value)
-    return nodes, await _counted(list(cluster.workloads.values()), state)
+    return nodes, await _counted(list(cluster.listed.values()), state)
 
 
 async def _counted(rows: Sequence[_Row], name: Callable[[_Row], str]) -> dict[str, int]:

@@ -13,6 +13,7 @@ from swarmlet.coordinator.store import commands, version_history, work_commands
 from swarmlet.coordinator.store.backup_records import DAMAGED
 from swarmlet.coordinator.store.commands import AnyCommand
 from swarmlet.model.digest import sha256_hex
+from swarmlet.model.fleets import AT_NODE
 from swarmlet.model.names import few
 from swarmlet.model.requests import ScaleRequest, SteerRequest, UpdateAction
 from swarmlet.model.rollout import Dropped
@@ -37,10 +38,7 @@ _WORDS: Final = {
     "retry-tasks": "ran the failed tasks of {workload} again",
     "push-image": "pushed the image {name}",
     "remove-image": "removed the image {name}",
-    "set-secret": "set the secret {name}",
-    "remove-secret": "removed the secret {name}",
     "read-secrets": "read the Secrets {name}",
-    "plan-assignments": "moved a replica to a node that suits it better",
     "remove-principal": "removed the user {name} and all their tokens",
     "resume-principal": "resumed the user {name}",
     "mark-restored": "restored the cluster from a backup",
@@ -82,7 +80,8 @@ def sentence(user: str, command: AnyCommand, names: Names, versions: Versions) -
     if isinstance(command, commands.RefuseJoin):
         return f"{command.name} was refused with the token {command.jti[:12]} ({command.code})."
     if isinstance(command, work_commands.Deploy):
-        return f"{user} {_deployment(command, names, versions)}"
+        node = command.intent.rpartition(AT_NODE)[2] if command.instance and AT_NODE in command.intent else ""
+        return f"{user} {_deployment(command, names, versions).removesuffix('.')}{node and ' on '}{node}."
     tag, fields = str(command.__struct_config__.tag), msgspec.structs.asdict(command)
     fields |= {"node": names(fields.get("node_uid", "")), "workload": names(fields.get("workload_id", ""))}
     words = _OWN[tag](command, names) if tag in _OWN else _WORDS.get(tag, f"did {tag}").format(**fields)
@@ -162,6 +161,15 @@ def _steered(command: work_commands.SteerWorkload, names: Names) -> str:
     return by_intent.get(command.intent, "changed where replicas of {} run").format(name)
 
 
+def _replanned(command: work_commands.PlanAssignments, _names: Names) -> str:
+    verb, _, subject = command.intent.partition(":")
+    return f"restarted {subject}" if verb == "restart" else "moved a replica to a node that suits it better"
+
+
+def _on(node_uid: str | msgspec.UnsetType, names: Names) -> str:
+    return f" on {names(node_uid)}" if node_uid else ""
+
+
 def _labelled(command: commands.LabelNode, names: Names) -> str:
     labels = [f"{key}-" if value is None else f"{key}={value}" for key, value in command.labels.items()]
     return f"labelled {names(command.node_uid)} {few(labels, _NAMED)}"
@@ -195,6 +203,20 @@ def _applied(command: work_commands.ChangeObjects, _names: Names) -> str:
 _OWN: Final[Mapping[str, Callable[[Any, Names], str]]] = {
     "steer-workload": _steered,
     "label-node": _labelled,
+    "plan-assignments": _replanned,
+    "set-secret": lambda it, names: f"set the secret {it.name}{_on(it.node_uid, names)}",
+    "remove-secret": lambda it, names: f"removed the secret {it.name}{_on(it.node_uid, names)}",
+    "set-variables": lambda it, names: (
+        f"changed {few(sorted(it.variables), _NAMED) or 'no variable'}{_on(it.node_uid, names)}"
+    ),
+    "steer-fleet": lambda it, _: (
+        f"{'paused' if it.fleet.rollout.is_paused else 'resumed'} the rollout of {it.app}"
+    ),
+    "pin-device": lambda it, names: (
+        f"pinned {it.app}{_on(it.node_uid, names)} to revision {it.pin.revision}"
+        if it.pin
+        else f"unpinned {it.app}{_on(it.node_uid, names)}"
+    ),
     "enter-replica": _entered,
     "change-objects": _applied,
     "add-principal": lambda it, _: f"added {it.name} with {_rights(it)}",

@@ -15,6 +15,7 @@ from swarmlet.coordinator.sealing.copied_values import masked
 from swarmlet.coordinator.sealing.environment import shown_spec
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
+from swarmlet.coordinator.state.devices import find_place
 from swarmlet.coordinator.state.instances import is_renamed, is_taken_back, list_members
 from swarmlet.coordinator.state.lost_volumes import loss_on, why_lost
 from swarmlet.coordinator.state.names import shown_name
@@ -26,6 +27,7 @@ from swarmlet.coordinator.state.workload_status import (
     workload_status,
 )
 from swarmlet.coordinator.views.conditions import shown_since_ms
+from swarmlet.coordinator.views.fleets import describe_pattern
 from swarmlet.model.brief_views import PlaceRow, RunRow, UpdateRow, WorkloadRow
 from swarmlet.model.causes import NO_CAUSE, Cause, cause_of
 from swarmlet.model.coordinators import NO_ROOM
@@ -59,6 +61,12 @@ _EVERYWHERE = (
 
 def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadStatus:
     """Return the current status of a workload; that of one that runs names a volume that has vanished."""
+    if workload.is_pattern:
+        return describe_pattern(cluster, workload)
+    return _describe_replicas(find_place(cluster, workload), workload)
+
+
+def _describe_replicas(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadStatus:
     status = workload_status(
         workload,
         cluster.latest(workload.workload_id),
@@ -74,7 +82,11 @@ def current_status(cluster: ClusterState, workload: WorkloadRecord) -> WorkloadS
         return status.because(f"the coordinator's disk is full: {NO_ROOM}")
     if status.state is WorkloadState.STOPPING and not status.reason and cluster.whole.is_disk_full():
         return status.because(_STOP_UNRECORDED)
-    if status.state is WorkloadState.STARTING and may_be_withheld(cluster, workload):
+    if (
+        status.state is WorkloadState.STARTING
+        and not workload.fleet_role
+        and may_be_withheld(cluster, workload)
+    ):
         withheld = why_withheld(Dependencies(cluster, workload.instance), workload)
         status = status.because(*withheld) if withheld else status
     if workload.spec.on_partition is OnPartition.STOP:
@@ -120,7 +132,7 @@ def workload_view(  # noqa: PLR0913 - listings leave some out
         prospect: The reason why a replica without a node waits; listings leave it out.
         is_admin: Whether commands are shown with the values of variables that were copied into them.
     """
-    status = status or current_status(cluster, workload)
+    cluster, status = find_place(cluster, workload), status or current_status(cluster, workload)
     records = _current_first(cluster, workload.workload_id)
     next_version = cluster.next_version(workload.workload_id)
     return WorkloadView(
@@ -129,7 +141,8 @@ def workload_view(  # noqa: PLR0913 - listings leave some out
         state=status.state,
         since_ms=shown_since_ms(status),
         reason=_shown_reason(status, status.reason),
-        wanted=workload.wanted,
+        wanted=workload.wanted if status.devices is None else status.devices,
+        is_fleet=workload.is_pattern or UNSET,
         unplaced=len(status.unplaced),
         taken_back=is_taken_back(cluster, workload) or UNSET,
         running=status.running,
@@ -174,7 +187,7 @@ def _placement_note(workload: WorkloadRecord) -> str:
 def update_view(cluster: ClusterState, workload: WorkloadRecord) -> UpdateView | None:
     """Return the progress of the update to the workload's version; ``None`` if it is the first one."""
     rollout, latest = workload.rollout, cluster.latest(workload.workload_id)
-    if rollout.newest == 1:
+    if rollout.newest == 1 or workload.is_pattern:  # a fleet has one rollout for all of its services
         return None
     next_version = cluster.next_version(workload.workload_id)
     target = next_version or workload
@@ -210,6 +223,7 @@ def workload_row(
     cluster: ClusterState, workload: WorkloadRecord, status: WorkloadStatus, *, is_admin: bool = False
 ) -> WorkloadRow:
     """Return the table row of one workload; ``is_admin`` as for :func:`workload_view`."""
+    cluster = find_place(cluster, workload)
     whole, nodes = _whole(cluster, workload), cluster.nodes
     spec = whole if is_admin else masked(whole)
     return WorkloadRow(
@@ -218,7 +232,8 @@ def workload_row(
         state=status.state,
         since_ms=shown_since_ms(status),
         reason=_shown_reason(status, status.reason or _why_taken_back(cluster, workload)),
-        wanted=workload.wanted,
+        wanted=workload.wanted if status.devices is None else status.devices,
+        is_fleet=workload.is_pattern or UNSET,
         unplaced=len(status.unplaced),
         taken_back=is_taken_back(cluster, workload) or UNSET,
         running=status.running,

@@ -14,6 +14,11 @@ from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.short_forms import OPEN_SCRATCH
 from swarmlet.model.warning_classes import Chosen, Harmless, Row
 
+#: What a file needs in place of ``mode: global`` if its services belong together.
+AS_FLEET: Final = (
+    "to run the whole app on each device, replace  mode: global  with the line  x-fleet: {where: KEY==VALUE}"
+    "  at the top of the file"
+)
 _NOT: Final = "is ignored: "
 _ENDLESS: Final = "a service is restarted no matter how often it fails"
 
@@ -295,13 +300,14 @@ class Difference(enum.Enum):
         "services on different nodes cannot share a network"
     )
     GLOBAL_VPN = _CHANGES, "network_mode", "of another service, if one has mode: global", _NOT + (
-        "a service on every node has a network of its own"
+        f"a service on every node has a network of its own; {AS_FLEET}"
     )
     GLOBAL_WAIT = _FAILS, "depends_on", "of a global service, on the health of one that is not", (
-        "is not waited for: a service with  mode: global  waits only for other global services on its node"
+        "is not waited for: a service with  mode: global  waits only for other global services on its node; "
+        + AS_FLEET
     )
     GLOBAL_JOB = _CHANGES, "depends_on", "of a global service, on a job", _NOT + (
-        "a service with  mode: global  waits only for other global services on its node"
+        f"a service with  mode: global  waits only for other global services on its node; {AS_FLEET}"
     )
     GLOBAL_RESTART = _HARMLESS, "depends_on", "with restart, on a global service", (
         "does not restart this service when the global one is updated or restarted"

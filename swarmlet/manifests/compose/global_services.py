@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 
-from swarmlet.manifests.compose.differences import Difference
+from swarmlet.manifests.compose.differences import AS_FLEET, Difference
 from swarmlet.manifests.compose.service import Service
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.losses import Loss
@@ -61,5 +61,5 @@ def refuse_one_node(top: Mapping[str, Value], workloads: Mapping[str, Value]) ->
     if daemons and choice is not None and truth_of(choice):
         yield choice.fault(
             f"this runs all services on one node, but  mode: global  runs {few(daemons, 3)} on every node:"
-            " remove one of the two settings"
+            f" remove one of the two settings; or, {AS_FLEET}"
         )

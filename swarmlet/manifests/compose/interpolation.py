@@ -9,7 +9,7 @@ from typing import Final
 from swarmlet.manifests.budget import Budget, TooLargeError
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.manifests.losses import Loss, classify
-from swarmlet.manifests.variables import NotSetError, filled
+from swarmlet.manifests.variables import LATER, NotSetError, filled
 from swarmlet.model.names import few
 from swarmlet.model.warning_classes import Harmless
 
@@ -21,6 +21,9 @@ _BROKEN: Final = (
     (re.compile(r"services\..+\.image"), re.compile(r"\A[:/]|[:@]\Z")),
     (re.compile(r"services\..+\.volumes\[\d+\]"), re.compile(r"\A:")),
 )
+#: The only values that the devices of a fleet fill in, and how one of their variables stands in a text.
+_OF_DEVICES: Final = re.compile(r"services\.[^\[]+\.environment[.\[].*", re.DOTALL)
+_DEFERRED: Final = re.compile(rf"{LATER}\{{(\w+)[^}}]*\}}")
 
 
 class Missing:
@@ -77,6 +80,15 @@ class Missing:
             self._lost.append(classify(Harmless.AS_ORIGINAL, fault))
 
 
+def describe_misplaced(text: str) -> str:
+    """Return the fault of a text outside of ``environment`` that has a variable of a fleet's devices."""
+    name = "".join(_DEFERRED.findall(text)[:1])
+    return (
+        f"each device has its own {name}, which works only under  environment;  a command can read it from"
+        f' there, as in  sh -c "run $${name}"'
+    )
+
+
 def fill(value: Value, variables: Mapping[str, str], missing: Missing, budget: Budget) -> Value:
     """Return a value with its variables filled in, and nothing where it needs one that is missing.
 
@@ -99,6 +111,9 @@ def fill(value: Value, variables: Mapping[str, str], missing: Missing, budget: B
     except NotSetError as fault:
         missing.needed(value, fault.name, str(fault), fault.reason)
         return value._replace(content=None)
+    if _DEFERRED.search(text) and not _OF_DEVICES.fullmatch(value.path):
+        missing.needed(value, "", describe_misplaced(text))
+        text = _DEFERRED.sub("1", text)  # with something in the gap, no second fault follows from the first
     is_broken = any(path.fullmatch(value.path) and part.search(text) for path, part in _BROKEN)
     if unset and is_broken:
         for name in sorted(unset):

@@ -10,7 +10,7 @@ from typing import Final
 
 from swarmlet.manifests import document
 from swarmlet.manifests.budget import Budget
-from swarmlet.manifests.compose import assembly, env_files, host_access, refusals, to_deploy_file
+from swarmlet.manifests.compose import assembly, env_files, fleet, host_access, refusals, to_deploy_file
 from swarmlet.manifests.compose.interpolation import Missing
 from swarmlet.manifests.compose.merge import TAGS, merge_files
 from swarmlet.manifests.compose.ports import Taken
@@ -22,6 +22,7 @@ from swarmlet.manifests.files import Files
 from swarmlet.manifests.losses import Loss, classify
 from swarmlet.manifests.options import LoadOptions
 from swarmlet.manifests.values import items_of, parts_of, text_of
+from swarmlet.manifests.variables import LATER, defer
 from swarmlet.model.devices import asked, entries_for, find_lent, name_of
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.requests import MOST_SECRET
@@ -90,7 +91,18 @@ class Project:
             self.paths += self._override(PurePath(files.paths[0]))
         if options.project_name:
             environment = {**environment, PROJECT_NAME: options.project_name}
-        dotenv = env_files.read_dotenv(files.folder, environment, budget)
+        #: What the owner of a device has to allow first.
+        self.asks: list[Fault] = []
+        #: Devices that no node lends.
+        self.unlent: list[Fault] = []
+        self._spare: Mapping[Fault, bool] = {}
+        self._assemble(environment)
+        if deferred := {name: defer(name) for name in fleet.list_variables(self.root)}:
+            self._assemble({**environment, **deferred})
+
+    def _assemble(self, environment: Mapping[str, str]) -> None:
+        """Read ``.env`` and all Compose files, with some variables that go before those of ``.env``."""
+        dotenv = env_files.read_dotenv(self._folder, environment, self.budget)
         self._environment = {**dotenv.variables, **environment}
         self._is_named_by_dotenv = PROJECT_NAME not in environment and bool(
             dotenv.variables.get(PROJECT_NAME)
@@ -99,11 +111,6 @@ class Project:
         self._lost, self._faults = dotenv.notices, dotenv.faults
         #: The files that the project's own files name, and that were read.
         self.named = dotenv.paths
-        #: What the owner of a device has to allow first.
-        self.asks: list[Fault] = []
-        #: Devices that no node lends.
-        self.unlent: list[Fault] = []
-        self._spare: Mapping[Fault, bool] = {}
         relative = [self._relative(path) for path in self.paths]
         missing = Missing(self._lost, self._faults)
         self.root = assembly.assemble(relative, self, self._environment, missing, self._faults)
@@ -313,6 +320,11 @@ class Project:
         if variable:
             if variable not in self._environment:
                 raise ValueError(f"the variable {variable} is not set")
+            if LATER in self._environment[variable]:
+                raise ValueError(
+                    f"each device has its own {variable}: write  external: true  here, and give each device"
+                    " its value with  stratoswarm secret set NAME --node NODE"
+                )
             value, source = self._environment[variable].encode(), f"the variable {variable}"
         else:
             source = f"the file {path}"

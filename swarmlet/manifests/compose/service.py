@@ -495,6 +495,9 @@ class Service(Placement):
             self.optional.discard(name)
             self.links.pop(name, None)
 
+    def _on_fleet(self, value: Value) -> None:
+        self._refuse(value, "this applies to the whole app: move it to the top of the file")
+
     def _on_container_name(self, value: Value) -> None:
         self._add_name(self._name, text_of(value), value)
 

@@ -12,6 +12,7 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from swarmlet.manifests.budget import Budget, TooLargeError
+from swarmlet.manifests.compose import fleet
 from swarmlet.manifests.compose.build import Build, build_of
 from swarmlet.manifests.compose.colocation import connected, is_spread, unordered, with_names
 from swarmlet.manifests.compose.differences import Difference
@@ -40,6 +41,8 @@ from swarmlet.model.warning_classes import Harmless
 
 #: The variable that names the project; it overrides the file's ``name``.
 PROJECT_NAME: Final = "COMPOSE_PROJECT_NAME"
+#: The extensions that are, without their prefix, keys at the top of a deploy file.
+_FOR_ALL: Final = ("x-backup", fleet.KEY, "x-logs")
 
 
 class Converted(NamedTuple):
@@ -159,7 +162,10 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     faults += _same_names(workloads)
     lost += left_out
     free_ports = {name: service.free_ports for name, service in readers.items()}
-    workloads = with_free_ports(workloads, free_ports, lambda: taken(text_of(app)), lost)
+    # The ports of a fleet open on its devices, and not on the coordinator.
+    workloads = with_free_ports(
+        workloads, free_ports, lambda: {} if fleet.KEY in top else taken(text_of(app)), lost
+    )
     workloads = _relate_services(top, workloads, readers, context)
     public = {
         name: fill(value, variables, missing, budget)
@@ -177,7 +183,10 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
         workloads, volumes, paths, text_of(app), Consent(context.privileged, without)
     )
     lost += not_kept
-    backup = {"backup": fill(top["x-backup"], variables, missing, budget)} if "x-backup" in top else {}
+    own = {key[2:]: fill(top[key], variables, missing, budget) for key in _FOR_ALL if key in top}
+    faults += fleet.list_faults(top, workloads)
+    if names := fleet.list_variables(root):
+        workloads = {name: fleet.with_templates(one, names, faults) for name, one in workloads.items()}
     if is_own:
         missing.report()
     used = {
@@ -188,7 +197,7 @@ def convert(  # noqa: PLR0913 - one parameter for each thing around the file
     typos = list(misspelt(root))
     places = {value.path for value in typos}
     return Converted(
-        Value(1, "", {"app": app, "workloads": top["services"]._replace(content=workloads), **backup}),
+        Value(1, "", {"app": app, "workloads": top["services"]._replace(content=workloads), **own}),
         [value for value in lost if value.path not in places],
         faults + refused + typos,
         {name: source for name, source in sources.items() if name in used},
@@ -271,6 +280,8 @@ def _relate_services(
     context: ProjectContext,
 ) -> dict[str, Value]:
     """Return workloads with as much of their order and their networks as their placement allows."""
+    if fleet.KEY in top:
+        return connected(workloads, readers, context.faults)
     ordered = order_after_daemons(workloads, readers, context.lost)
     context.faults.extend(refuse_one_node(top, ordered))
     if is_spread(top, context.lost):

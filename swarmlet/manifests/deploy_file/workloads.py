@@ -36,12 +36,14 @@ from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.short_forms import RESTARTS, folder_of, published, volume_of
 from swarmlet.manifests.validation import refusals, workload_spec
 from swarmlet.manifests.values import TRUTH, parts_of
+from swarmlet.model.fleets import FleetSettings
 from swarmlet.model.network_spec import Domain
 from swarmlet.model.spec import Folder, Port, Volume
 from swarmlet.model.workload_requests import MOST_WORKLOADS, NOT_IN_FILES, SubmitRequest
 from swarmlet.tokens.durations import length_of_time
 
 _ID: Final = "0" * 16
+_TOP_FIELDS: Final = ("app", "together", "workloads", "backup", "fleet", "logs")
 _WHOLE: Final = re.compile(r"-?(?:0|[1-9][0-9]{0,17})\Z")
 _NUMBER: Final = re.compile(
     r"-?(?:0|[1-9][0-9]{0,17})?(?:\.[0-9]{1,18})?(?<=[0-9])(?:[eE][-+]?[0-9]{1,2})?\Z"
@@ -78,6 +80,7 @@ _MEANT: Final[Mapping[str, str]] = {
     "interval": "every",
     "limits": "resources",
     "memory": "resources: {memory: 256m}",
+    "on": "where",
     "packages": "requirements",
     "parallelism": "max_unavailable",
     "path": "http",
@@ -97,6 +100,7 @@ class FileRequests(NamedTuple):
 
     app: str
     workloads: tuple[SubmitRequest, ...]
+    fleet: FleetSettings | None = None
 
 
 def parse_workloads(root: Value) -> tuple[FileRequests, list[Fault]]:
@@ -125,9 +129,11 @@ def parse_workloads(root: Value) -> tuple[FileRequests, list[Fault]]:
             [] if _lowered(together) == "false" else [together.fault("the value must be true or false")]
         )
         together = None
-    backup = backups.for_all(root.content.get("backup"), faults)
+    backup, fleet = backups.for_all(root.content.get("backup"), faults), _read_fleet(root, faults)
+    together = root.content.get("fleet", together)
+    defaults = {"together": together and together._replace(content={}), "logs": root.content.get("logs")}
     entries = {
-        name: backups.with_backup(_placed_together(entry, together), backup)
+        name: backups.with_backup(_with_defaults(entry, defaults), backup)
         for name, entry in workloads.content.items()
     }
     count_workloads(entries.values(), Budget())
@@ -142,7 +148,7 @@ def parse_workloads(root: Value) -> tuple[FileRequests, list[Fault]]:
     faults.extend(_published_twice(requests, workloads.content))
     for name, field, detail in backups.disagreements(requests if app else ()):
         faults.append(_at(entries[name], ("backup", field)).fault(detail))
-    return FileRequests(app, requests), list(dict.fromkeys(faults))
+    return FileRequests(app, requests, fleet), list(dict.fromkeys(faults))
 
 
 def _published_twice(requests: Iterable[SubmitRequest], workloads: Mapping[str, Value]) -> Iterator[Fault]:
@@ -162,15 +168,29 @@ def _published_twice(requests: Iterable[SubmitRequest], workloads: Mapping[str, 
                 yield place.fault(detail)
 
 
-def _placed_together(workload: Value, together: Value | None) -> Value:
-    """Return a workload that runs together with the others, if the top of the file says so."""
-    if together is None or not isinstance(workload.content, dict) or "together" in workload.content:
+def _with_defaults(workload: Value, defaults: Mapping[str, Value | None]) -> Value:
+    """Return a workload with the fields that the top of its file sets for all, unless it has its own."""
+    if not isinstance(workload.content, dict):
         return workload
-    return workload._replace(content={**workload.content, "together": together._replace(content={})})
+    lacking = {name: one for name, one in defaults.items() if one and name not in workload.content}
+    return workload._replace(content={**workload.content, **lacking})
+
+
+def _read_fleet(root: Value, faults: list[Fault]) -> FleetSettings | None:
+    """Return what makes an app a fleet; ``None`` without that, or after adding its faults to ``faults``."""
+    if (value := parts_of(root).get("fleet")) is None:
+        return None
+    found: list[Fault] = []
+    decoded = _struct(body.limited(FleetSettings), value, found)
+    found = found or [*_beyond_limits(FleetSettings, decoded, value)]
+    if "app" not in parts_of(root):
+        found.append(value.fault("a fleet needs a name: write  app: NAME  at the top of the file"))
+    faults += found
+    return None if found else decoding.convert(decoded, FleetSettings)
 
 
 def _is_unknown(name: str) -> bool:
-    return name not in {"app", "backup", "together", "workloads"} and not name.startswith("x-")
+    return name not in _TOP_FIELDS and (name == "x-fleet" or not name.startswith("x-"))
 
 
 def _no_top_field(name: str) -> str:
@@ -179,7 +199,7 @@ def _no_top_field(name: str) -> str:
             "this is a Kubernetes manifest; a deploy file for  stratoswarm deploy  has the keys app and "
             "workloads"
         )
-    return _unknown(name, ("app", "together", "workloads", "backup"))
+    return _unknown(name, _TOP_FIELDS)
 
 
 def _workload(name: str, value: Value, app: str, faults: list[Fault]) -> SubmitRequest | None:
@@ -195,7 +215,9 @@ def _workload(name: str, value: Value, app: str, faults: list[Fault]) -> SubmitR
     if "kind" not in fields:
         decoded["kind"] = "container" if "image" in fields else "process"
     faulty_paths = {fault.path for fault in found}
-    found += (fault for fault in _beyond_limits(decoded, value) if fault.path not in faulty_paths)
+    found += (
+        fault for fault in _beyond_limits(SubmitRequest, decoded, value) if fault.path not in faulty_paths
+    )
     if not found and not {"image", "command"} & fields.keys():
         found.append(value.fault("the workload must have an image, a command or a source"))
     valid = decoded if not found else _without_faulty(decoded, value, found)
@@ -250,9 +272,9 @@ def contradictions(request: SubmitRequest, value: Value, app: str) -> Iterator[F
         yield from faults or [value.fault(refusal.fields["detail"])]
 
 
-def _beyond_limits(decoded: dict[str, Any], value: Value) -> Iterator[Fault]:
-    """Yield the faults of a workload's fields ``decoded``, each at its place below ``value``."""
-    for fault in body.faults(SubmitRequest, decoded):
+def _beyond_limits(kind: type[msgspec.Struct], decoded: dict[str, Any], value: Value) -> Iterator[Fault]:
+    """Yield the faults of the fields ``decoded``, each at its place below ``value``."""
+    for fault in body.faults(kind, decoded):
         missing = f"{_written(str(fault.path[-1]))} is missing: " if fault.is_missing else ""
         yield _at(value, fault.path).fault(f"{missing}the value must be {fault.takes}")
 

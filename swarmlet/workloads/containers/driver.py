@@ -23,6 +23,7 @@ from swarmlet.model.workload import (
     OnPartition,
     Resources,
     WorkloadSpec,
+    awaits_client,
     host_access,
     host_ports,
     image_of,
@@ -303,7 +304,7 @@ class ContainerDriver:
             await self._hold_volumes(assignment, held=not places.is_root)
             run.lacked_root = partial(self._hold_volumes, assignment, held=False)
         await self._ends.opened()
-        if not assignment.spec.one_off:
+        if not awaits_client(assignment.spec):
             await self._begin(run, assignment, buffer)
         if job.earlier and job.bounds != Resources():  # it has the share of its earlier run
             self._spawn(self.sharing.spread())
@@ -533,7 +534,11 @@ class ContainerDriver:
             if identity.is_resting(container) and not identity.matches(container, assignment):
                 continue  # it waits for the end of steps, or for this assignment's first start
             # The client of a one-off task went with the earlier agent.
-            if adopted is not None or assignment.spec.one_off or not identity.matches(container, assignment):
+            if (
+                adopted is not None
+                or awaits_client(assignment.spec)
+                or not identity.matches(container, assignment)
+            ):
                 await self._engine.remove(container.container_id)
                 continue
             image = await self._engine.image(image_of(assignment.spec))
@@ -700,7 +705,7 @@ class ContainerDriver:
 
 def _for_client(assignment: Assignment, body: dict[str, Any]) -> tuple[type[ContainerRun], dict[str, Any]]:
     """Return the class of a container's run and its create request; a one-off task waits for its client."""
-    if not assignment.spec.one_off:
+    if not (assignment.spec.one_off and awaits_client(assignment.spec)):
         return ContainerRun, body
     from swarmlet.workloads.containers import one_off  # noqa: PLC0415 - rarely needed
 

@@ -73,6 +73,10 @@ class Relisted(Event, frozen=True):
     """The cluster lists the replica again after it was dropped."""
 
 
+class Claimed(Event, frozen=True):
+    """The cluster has taken over a replica that this node had started by itself, and lacks its state."""
+
+
 class Renewed(Event, frozen=True):
     """The replica's schedule has new clock changes, or a run that was asked for."""
 

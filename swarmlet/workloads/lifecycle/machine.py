@@ -156,6 +156,7 @@ for _phase, _row in TABLE.items():
     _row[ev.Reordered] = _phases(_phase)
     _row[ev.HandsOver] = _phases(_phase)
     _row[ev.Relisted] = _phases(_phase)
+    _row[ev.Claimed] = _phases(_phase)
     _row[ev.Renewed] = _phases(_phase, *(_NEXT_RUN if _phase is Phase.RESTING else ()))
 
 
@@ -575,6 +576,7 @@ _HANDLERS: dict[type[ev.Event], Callable[[Replica, Any, Now], Step]] = {
     ev.StopAsked: _stop_asked,
     ev.Dropped: _dropped,
     ev.Relisted: _relisted,
+    ev.Claimed: lambda replica, _event, _now: transitions.report(replica),
     ev.Reordered: _reordered,
     ev.HandsOver: _hands_over,
     ev.StopDue: lambda replica, _event, _now: transitions.signal(replica),

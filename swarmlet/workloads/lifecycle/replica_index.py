@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable
+
 from swarmlet.model.spec import Secret
-from swarmlet.model.workload import content_of
+from swarmlet.model.workload import Assignment, content_of
 from swarmlet.workloads.lifecycle.replica import Key, Phase, Replica
 
 
@@ -18,6 +20,8 @@ class Held(dict[Key, Replica]):
         self.waiting: dict[Key, None] = {}
         #: Stopping replicas that wait for their signal.
         self.outlasting: set[Key] = set()
+        #: Returns further assignments that may start soon (``workloads/switches.py``).
+        self.list_spared: Callable[[], Iterable[Assignment]] = tuple
 
     def put(self, replica: Replica) -> None:
         """Add or replace a replica."""
@@ -56,12 +60,11 @@ class Held(dict[Key, Replica]):
                 or replica.assignment.spec.schedule is not None
             )
         )
-        return frozenset().union(*map(content_of, specs))
+        return frozenset().union(*map(content_of, (*specs, *(one.spec for one in self.list_spared()))))
 
     def secrets(self) -> dict[str, tuple[Secret, ...]]:
         """Return the secrets of each assignment that has secrets and has not ended."""
+        live = (replica.assignment for replica in self.values() if not replica.ended)
         return {
-            key.assignment_id: replica.assignment.spec.secrets
-            for key, replica in self.items()
-            if replica.assignment.spec.secrets and not replica.ended
+            one.assignment_id: one.spec.secrets for one in (*live, *self.list_spared()) if one.spec.secrets
         }

@@ -47,6 +47,7 @@ class JournalState(msgspec.Struct, frozen=True, dict=True):
         fences: The newest accepted epoch of each replica of a workload.
         network: The names and ports of the node (``network/table.py``), if it has any.
         versions: The last version of each workload (``newer_versions.py``).
+        switches: Those that the cluster has not confirmed, with their ways back (``switches.py``).
     """
 
     version: int = VERSION
@@ -55,6 +56,7 @@ class JournalState(msgspec.Struct, frozen=True, dict=True):
     fences: dict[str, int] = msgspec.field(default_factory=dict)
     network: bytes | msgspec.UnsetType = msgspec.UNSET
     versions: bytes | msgspec.UnsetType = msgspec.UNSET
+    switches: bytes | msgspec.UnsetType = msgspec.UNSET
 
     @cached_property
     def keys(self) -> frozenset[Key]:
@@ -68,7 +70,9 @@ _decoder: msgspec.msgpack.Decoder[JournalState] = msgspec.msgpack.Decoder(Journa
 
 def _is_private(state: JournalState) -> bool:
     specs = (replica.assignment.spec for replica in state.replicas)
-    return any(all_env(spec) for spec in specs if spec.env or spec.before or spec.container)
+    return bool(state.switches) or any(
+        all_env(spec) for spec in specs if spec.env or spec.before or spec.container
+    )
 
 
 def _join_parts(plain: bytes, *additions: bytes) -> bytes:

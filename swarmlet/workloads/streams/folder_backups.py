@@ -23,9 +23,9 @@ _TRUSTED_S: Final = 600.0
 _MOST_CHECKED: Final = 100
 
 
-def listing(folder: str, verified: VerifiedBackups) -> dict[str, BackupFile]:
-    """Return the newest backups in a folder by their names."""
-    files = backup_folder.newest_backups(folder)
+def listing(folder: str, verified: VerifiedBackups, app: str = "") -> dict[str, BackupFile]:
+    """Return the newest backups in a folder by their names, or those of one app."""
+    files = backup_folder.newest_backups(folder, app)
     whole = verified.among(folder, files)
     return {
         name: BackupFile(status.st_size, name in whole, backup_folder.read_origin(folder, name))

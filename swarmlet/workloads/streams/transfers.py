@@ -26,6 +26,7 @@ from swarmlet.link.stream_targets import (
     ExportTarget,
     FetchTarget,
     FolderCopiesTarget,
+    ForgetTarget,
     Installed,
     InstallTarget,
     MarkTarget,
@@ -33,7 +34,10 @@ from swarmlet.link.stream_targets import (
     ProgressTarget,
     ReceiveTarget,
     TransferTarget,
+    Written,
 )
+from swarmlet.model.backup_layout import BEFORE_DEPLOY
+from swarmlet.model.fleets import AT_NODE
 from swarmlet.model.names import is_node_name
 from swarmlet.model.spec import Folder
 from swarmlet.model.volumes import NodeVolumes
@@ -51,7 +55,7 @@ from swarmlet.workloads.persistence.verified_backups import VerifiedBackups
 from swarmlet.workloads.resources.folders import FolderProvider
 from swarmlet.workloads.resources.grants import HostPath
 from swarmlet.workloads.resources.volumes import Volumes
-from swarmlet.workloads.streams import folder_backups
+from swarmlet.workloads.streams import folder_backups, own_backups
 from swarmlet.workloads.streams.volume_export import Exporter
 from swarmlet.workloads.streams.volume_install import Installer
 from swarmlet.workloads.streams.writing_ahead import AheadByName, WritingAhead
@@ -110,7 +114,8 @@ class Transfers:
                 path = await self._staging_path(target.name)
                 await self._ahead.drop(target.name, target.ahead.owners if target.ahead else ())
                 if target.similar:
-                    await self._receive_own(target.name, path, ExportTarget(target.similar, "", Passes.AHEAD))
+                    similar = ExportTarget(target.similar, "", Passes.AHEAD)
+                    await self._copy_here(similar, partial(self._receive, target.name, path))
                 stream = _conversation(partial(self._receive, target.name, path, ahead=target.ahead))
             case ReceiveTarget():
                 stream = _conversation(
@@ -131,18 +136,17 @@ class Transfers:
         | ArchiveTarget
         | InstallTarget
         | MarkTarget
+        | ForgetTarget
         | FolderCopiesTarget,
     ) -> object:
         match target:
             case BackupsTarget():
                 path = await asyncio.to_thread(self._lent_path, target.folder, read_only=True)
-                return await asyncio.to_thread(folder_backups.listing, path, self._verified)
+                return await asyncio.to_thread(folder_backups.listing, path, self._verified, target.name)
             case ProgressTarget():
                 return self._progress.get(target.name, (0, 0))
             case ArchiveTarget():
-                return await in_thread(
-                    partial(folder_backups.write, await self._backup_folder(target), target, self._verified)
-                )
+                return await self._write_backup(target, await self._backup_folder(target))
             case FolderCopiesTarget():
                 folders = {
                     one.key: (await asyncio.to_thread(self._shared, one.folder, one.host_path)).source
@@ -151,8 +155,26 @@ class Transfers:
                 return await self._installer.copy_into(folders)
             case InstallTarget():
                 return await self._install_once(target)
-        await self._mark(target)
+            case ForgetTarget():
+                await asyncio.to_thread(
+                    lambda: own_backups.forget(self._lent_path(BEFORE_DEPLOY), target.app)
+                )
+            case MarkTarget():
+                await self._mark(target)
         return NodeVolumes(self._volumes.kept())
+
+    async def _write_backup(self, target: ArchiveTarget, folder: str) -> Written:
+        if (own := target.own) is None:
+            return await in_thread(partial(folder_backups.write, folder, target, self._verified))
+        size = sum(one.size for one in self._volumes.kept() if any(owner.has(one) for owner in own.owners))
+        await asyncio.to_thread(own_backups.refuse_crowded, folder, size)
+        receiver = partial(self._receive_backup, ReceiveTarget(target.name, origin=target.origin), folder)
+        if failures := await self._copy_here(own, receiver):
+            raise failures[0]
+        written = await in_thread(partial(folder_backups.write, folder, target, self._verified))
+        app = target.origin.app.partition(AT_NODE)[0]
+        await asyncio.to_thread(own_backups.forget, folder, app, written.path.rpartition("/")[2])
+        return written
 
     async def _staging_path(self, name: str) -> str:
         _check_name(name)
@@ -178,6 +200,8 @@ class Transfers:
         return self._shared(folder.name, folder.host_path or "").source
 
     def _lent_path(self, folder: str, *, read_only: bool = False) -> str:
+        if folder == BEFORE_DEPLOY and all(one.name != folder for one in self._settings.sharing().folders):
+            return own_backups.make_folder(self._settings.data_dir)
         path = self._shared(folder, read_only=read_only).source
         if not os.path.isdir(path):  # noqa: PTH112 - a text
             hint = f"give the agent access to the folder; for an agent in a container, add  -v {path}:{path}"
@@ -248,15 +272,18 @@ class Transfers:
 
         await in_thread(work, channel.abort)
 
-    async def _receive_own(self, name: str, path: str, export: ExportTarget) -> None:
-        """Store the content of this node's own volumes, as far as that works."""
+    async def _copy_here(
+        self, export: ExportTarget, receiver: Callable[[Channel], Awaitable[None]]
+    ) -> list[BaseException]:
+        """Give this node's own volumes to a receiver; return the failures of both ends."""
         sending, receiving = socket.socketpair()
         with sending, receiving:
-            await asyncio.gather(
+            ends = await asyncio.gather(
                 _one_end(partial(self._exporter.export, export), Channel(sending)),
-                _one_end(partial(self._receive, name, path), Channel(receiving)),
+                _one_end(receiver, Channel(receiving)),
                 return_exceptions=True,
             )
+        return [*filter(None, ends)]
 
     async def _install_once(self, target: InstallTarget) -> Installed:
         """Install a restore even if its coordinator goes away, and give the next one the same answer."""

@@ -1,7 +1,8 @@
 """Stands in for a container engine. Its volumes are folders, and its programs keep a journal in them.
 
 An image is called ``NAME:TAG``. A name that ends in ``job`` exits after a second, and others run until they
-are stopped. With a tag that ends in ``bad``, either exits with 1.
+are stopped. With a tag that ends in ``bad``, either exits with 1. One that ends in ``cut`` cuts the line of
+its node while it runs.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import asyncio
 import contextlib
 import os
 import shutil
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from functools import partial
 from pathlib import Path
 
@@ -18,6 +19,7 @@ import msgspec
 
 from swarmlet.link.fixed_text import memory_source
 from swarmlet.model.pull_progress import Fetched
+from swarmlet.model.spec import Secret
 from swarmlet.transfer.threads import in_thread
 from swarmlet.transfer.tree_merge import overlay
 from swarmlet.transfer.tree_reader import directory_items
@@ -31,21 +33,22 @@ from tests.fakes.drivers import FakeDriver, FakeRun
 class Program(FakeRun):
     """A container, with the folder of each of its volumes by the last part of its mount."""
 
-    def __init__(self, job, buffer, node: str, folders: dict[str, Path]) -> None:
+    def __init__(self, job, buffer, node: str, folders: dict[str, Path], *, is_broken: bool = False) -> None:
         super().__init__(job, buffer, stubborn=False)
         spec = job.assignment.spec
         self.node, self.folders = node, folders
         self.image, self.service = _find_tag(spec.image), spec.env.get("SERVICE", "")
-        self.is_job = self.image.partition(":")[0].endswith("job")
-        if self.is_job or self.image.endswith("bad"):
+        self.is_job = self.image.partition(":")[0].endswith("job") or bool(spec.one_off)
+        self.env, self.secrets = spec.env, dict[str, str]()
+        self._is_bad = is_broken or self.image.endswith("bad")
+        if self.is_job or self._is_bad:
             asyncio.get_running_loop().call_later(1, self._finish)
 
     def _finish(self) -> None:
-        is_bad = self.image.endswith("bad")
-        if not is_bad and not self.ended.done():
+        if not self._is_bad and not self.ended.done():
             for volume in self.folders:
                 self.append(volume, f"done {self.image}")
-        self.end(int(is_bad))
+        self.end(int(self._is_bad))
 
     def append(self, volume: str, entry: str) -> None:
         with (self.folders[volume] / "journal").open("a") as journal:
@@ -66,11 +69,25 @@ class Engine(FakeDriver):
         self.store = VolumeStore(folder)
         self.volumes: Volumes | None = None
         self._node, self._on_program = node, on_program
+        #: Returns the value of a secret, as the agent gets it.
+        self.open_secret: Callable[[Secret], Awaitable[str]] | None = None
+        #: The images that were asked for, and the seconds that a download takes.
+        self.images, self.download_s = set[str](), 0
+        #: The images that fail on this node alone, and the services that do with any image.
+        self.broken = set[str]()
+
+    async def prepare(self, job) -> None:
+        for secret in job.assignment.spec.secrets:
+            await self.open_secret(secret)
 
     async def start(self, job, buffer) -> Program:
         places = (await self.volumes.grant(job)).places
         folders = {Path(place.target).name: self.store.folder / place.source for place in places}
-        program = self.runs[job.assignment.assignment_id] = Program(job, buffer, self._node, folders)
+        spec = job.assignment.spec
+        secrets = {one.name: await self.open_secret(one) for one in spec.secrets}
+        is_broken = not self.broken.isdisjoint({_find_tag(spec.image), spec.env.get("SERVICE")})
+        program = Program(job, buffer, self._node, folders, is_broken=is_broken)
+        self.runs[job.assignment.assignment_id], program.secrets = program, secrets
         self._on_program(program)
         return program
 
@@ -87,10 +104,18 @@ class Engine(FakeDriver):
             self.surviving[program.job.assignment.assignment_id] = program
             program.ended.set_result(Exit(code=255, unseen=True))
 
-    def serve(self, target):
+    @contextlib.asynccontextmanager
+    async def serve(self, target):
         """Answer a request for an image: the registry has each one."""
-        digest = _find_tag(target.spec.image or "").encode().ljust(32).hex()
-        return memory_source(msgspec.json.encode(Fetched(digest, (digest,), "linux/arm64")) + b"\n")
+        image = _find_tag(target.spec.image or "")
+        if self.download_s and image and image not in self.images:
+            await asyncio.sleep(self.download_s)
+        self.images = (self.images | {image}) - {"", *map(_find_tag, target.remove)}
+        digest = image.encode().ljust(32).hex()
+        async with memory_source(
+            msgspec.json.encode(Fetched(digest, (digest,), "linux/arm64")) + b"\n"
+        ) as ends:
+            yield ends
 
 
 class VolumeStore:
@@ -107,6 +132,9 @@ class VolumeStore:
 
     async def find(self, _key) -> str:
         return ""
+
+    async def inherit(self, _keys, _node_uids) -> dict:
+        return {}
 
     async def make(self, key, known_name: str) -> str:
         name = known_name or self.name_of(key)

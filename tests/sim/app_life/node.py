@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import tempfile
 from collections.abc import Callable, Coroutine
 from functools import cache
 from pathlib import Path
@@ -15,10 +16,11 @@ from swarmlet.config.folders import lent_folders
 from swarmlet.config.sharing import Sharing
 from swarmlet.link import messages as m
 from swarmlet.link.fixed_text import memory_source
-from swarmlet.link.stream_messages import LogsOpen, StreamClose
+from swarmlet.link.stream_messages import LogsOpen, SecretSent, StreamClose
 from swarmlet.link.stream_targets import PortTarget
 from swarmlet.model.compatibility import PROTOCOL
 from swarmlet.model.folders import ListedFolder
+from swarmlet.model.spec import Secret
 from swarmlet.model.states import AssignmentState
 from swarmlet.model.volumes import latest
 from swarmlet.model.workload import Kind
@@ -58,6 +60,10 @@ class Node:
         self.number, self.name, self._clock, self._find_line = number, folder.name, clock, find_line
         self.uid, self.serial = f"00000000-0000-4000-8000-{number:012d}", f"{number:032x}"
         self.engine = Engine(self.name, folder / "engine", on_program)
+        self.engine.open_secret = self._open_secret
+        self.is_unplugged = False
+        #: The values of all secrets that it has been sent.
+        self.secrets_seen = set[str]()
         self.profile = profile(self.name, engine="docker")
         self.inbox = asyncio.Queue[m.AnyMessage]()
         self.is_on = False
@@ -127,7 +133,24 @@ class Node:
         states = {AssignmentState.ASSIGNED, AssignmentState.PREPARING}
         return [one.reason for one in self._supervisor.observations() if self.is_on and one.state in states]
 
+    async def _open_secret(self, secret: Secret) -> str:
+        return self._unseal(secret, await self._supervisor.contents.sealed.get(secret))
+
+    def _unseal(self, secret: Secret, sealed: bytes) -> str:
+        with tempfile.TemporaryDirectory(dir="/dev/shm") as memory:
+            file = Path(memory, "value")
+            self._supervisor.contents.sealed.key().open_into(secret.about(self.uid), sealed, str(file))
+            return file.read_text()
+
     # ---- the connection
+
+    @property
+    def is_connected(self) -> bool:
+        return self._line is not None
+
+    @property
+    def is_cut_off(self) -> bool:
+        return self.is_unplugged or any(one.image.endswith("cut") for one in self.engine.list_running())
 
     def spawn(self, work: Coroutine) -> asyncio.Task:
         """Start a task that ends with the connection."""
@@ -147,7 +170,7 @@ class Node:
 
     async def _dial(self) -> None:
         while True:
-            if self._line is None and (line := self._find_line()) is not None:
+            if self._line is None and not self.is_cut_off and (line := self._find_line()) is not None:
                 self._line, self._conn = line, line.connect(self)
                 self.spawn(self._listen(self.inbox))
             self._report()
@@ -160,18 +183,25 @@ class Node:
                 case m.Challenge():
                     self._say(self._greet())
                 case m.Welcome():
-                    self._is_welcomed, self._sent = True, set()
+                    self._is_welcomed, self._sent, self._wants = True, set(), ()
                     supervisor.lease(held=True)
                     self._report()
                 case m.ObservedAck():
                     await supervisor.acknowledge(message.taken)
                 case m.Desired() if not await asyncio.shield(supervisor.apply(message)):
                     self._say(m.Resync(supervisor.generation))
+                case SecretSent():
+                    supervisor.contents.answered(message)
+                    if message.sealed:
+                        self.secrets_seen.add(
+                            self._unseal(Secret(message.name, message.version), message.sealed)
+                        )
                 case LogsOpen():
                     self._say(StreamClose(message.stream))
 
     def _greet(self) -> m.Hello:
         supervisor, self._volumes = self._supervisor, latest(self._supervisor.kept_volumes())
+        self._fallbacks = supervisor.fallbacks
         devices = tuple(lent_folders(self._shared, str(self._folder / "agent"), remember=True))
         return m.Hello(
             protocol=PROTOCOL,
@@ -182,11 +212,20 @@ class Node:
             generation=supervisor.generation,
             observed=supervisor.observations(),
             volumes=self._volumes,
+            fallbacks=self._fallbacks,
         )
 
     def _report(self) -> None:
+        if self._line is not None and self.is_cut_off:
+            self._line.close(self._conn)
         if not self._is_welcomed:
             return
+        if (fallbacks := self._supervisor.fallbacks) != self._fallbacks:
+            self._fallbacks = fallbacks
+            self._say(m.Observed((), fallbacks=fallbacks))
+        earlier, self._wants = self._wants, self._supervisor.contents.next_requests()
+        for want in (one for one in self._wants if one not in earlier):
+            self._say(want)
         if (volumes := latest(self._supervisor.kept_volumes())) != self._volumes:
             self._volumes = volumes
             self._say(m.Observed((), volumes=volumes))

@@ -8,9 +8,10 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import itertools
 import logging
 import tempfile
-from collections.abc import Callable, Coroutine, Iterator
+from collections.abc import Callable, Coroutine, Iterator, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -25,6 +26,7 @@ from swarmlet.coordinator.apps.targets import list_needed
 from swarmlet.coordinator.host.listeners import ListenOptions
 from swarmlet.coordinator.mesh.hub import Hub
 from swarmlet.coordinator.nodes.streams import Streams
+from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import find_latest, list_members
 from swarmlet.coordinator.state.names import is_over, is_replaced
 from swarmlet.coordinator.state.rendering import find_definition, render
@@ -63,7 +65,7 @@ class _Faults(logging.Handler):
 
 
 class World:
-    """A coordinator and the nodes ``a``, ``b`` and ``nas``, which shares the folder ``backups``."""
+    """A coordinator and its nodes; one that is called ``nas`` has no engine, and shares ``backups``."""
 
     def __init__(self, folder: Path, on_program: Callable[[Program], None]) -> None:
         self.folder, self._on_program = folder, on_program
@@ -75,6 +77,9 @@ class World:
         self._line: Line | None = None
         self._leader: asyncio.Task | None = None
         self._commands: list[Command] = []
+        self._numbers = itertools.count(1)
+        #: Called after each command of the store.
+        self.on_command: Callable[[AnyCommand], None] = lambda _command: None
         #: How many more commands the store takes before its coordinator dies; ``None`` for all.
         self.commands_left: int | None = None
         self.leader_away_s = 3
@@ -91,10 +96,16 @@ class World:
         return [program for node in self.nodes.values() for program in node.engine.list_running()]
 
     @property
+    def cluster(self) -> ClusterState:
+        return self._wiring.cluster
+
+    @property
     def is_busy(self) -> bool:
         """Whether the coordinator is away, or replaces, moves or copies something."""
         wiring = self._wiring
         if self._line is None or wiring.cluster.rolling or wiring.cluster.holds:
+            return True
+        if any(map(wiring.cluster.standings.is_busy, wiring.cluster.apps.fleets)):
             return True
         return any(not job.ended for job in wiring.transfers.jobs.views())
 
@@ -129,11 +140,12 @@ class World:
     def _check_records(self, command: object, _result: object) -> None:
         """Note a missing definition, and a running workload that its instance does not know."""
         cluster = self._wiring.cluster
+        self.on_command(command)
         apps = cluster.apps.apps.values()
         needed = set().union(*(list_needed(app, cluster.apps.list_instances(app.app_id)) for app in apps))
         if needed - cluster.apps.definitions.keys():
             self.faults.found.append(f"{needed - cluster.apps.definitions.keys()} is gone after {command}")
-        for row in cluster.workloads.values():
+        for row in cluster.listed.values():
             holder = cluster.apps.find_holder(row.spec.name)
             is_known = holder == (row.spec.app, row.spec.own_name) and not is_replaced(cluster, row)
             if row.instance and not is_known and not is_over(cluster, row):
@@ -170,29 +182,38 @@ class World:
 
     # ---- machines
 
-    def found(self) -> None:
+    def found(self, names: Sequence[str]) -> None:
         self.run_well("cluster", "init")
         self._leader = self.loop.create_task(self._lead())
         self.sleep(1)
-        self.run_well("cluster", "create-join-token", "--allow", "docker,root", "--uses", "3")
-        self.wait_for(self._admit_nodes())
+        self.join(names)
+
+    def join(self, names: Sequence[str], *options: str) -> None:
+        """Let nodes join with one token, which has some options. One takes the place of any of its name."""
+        known = {one.jti for one in self.wait_for(self._wiring.store.read(queries.tokens))}
+        uses = ("--uses", str(len(names)))
+        self.run_well("cluster", "create-join-token", "--allow", "docker,root,ports", *uses, *options)
+        (token,) = (
+            one for one in self.wait_for(self._wiring.store.read(queries.tokens)) if one.jti not in known
+        )
+        for name in names:
+            self.wait_for(self._admit(name, token.jti))
         self.sleep(1)
 
-    async def _admit_nodes(self) -> None:
-        (token,) = await self._wiring.store.read(queries.tokens)
-        for number, name in enumerate(("a", "b", "nas"), 1):
-            node = Node(number, self.folder / name, self.clock, lambda: self._line, self._on_program)
-            self.nodes[name] = node
-            if name == "nas":
-                node.share("backups")
-            admit = AdmitNode(
-                at_ms=self.clock.wall_ms(), actor="sim", jti=token.jti, csr_key=f"{number:064x}",
-                node_uid=node.uid, name=name, asked_name=name, chain=(b"leaf", b"root"), serial=node.serial,
-                not_after_ms=2**50, profile=node.profile, capabilities=("docker", "root") * (name != "nas"),
-                clamped=(), version=__version__, seen=f"192.0.2.{number}",
-            )  # fmt: skip
-            await self._wiring.state_writer.apply(admit)
-            await self.switch_on(node)
+    async def _admit(self, name: str, jti: str) -> None:
+        number = next(self._numbers)
+        folder = self.folder / f"{number}/{name}" if name in self.nodes else self.folder / name
+        node = self.nodes[name] = Node(number, folder, self.clock, lambda: self._line, self._on_program)
+        if name == "nas":
+            node.share("backups")
+        admit = AdmitNode(
+            at_ms=self.clock.wall_ms(), actor="sim", jti=jti, csr_key=f"{number:064x}", node_uid=node.uid,
+            name=name, asked_name=name, chain=(b"leaf", b"root"), serial=node.serial, not_after_ms=2**50,
+            profile=node.profile, capabilities=("docker", "root", "ports") * (name != "nas"), clamped=(),
+            version=__version__, seen=f"192.0.2.{number % 250}",
+        )  # fmt: skip
+        await self._wiring.state_writer.apply(admit)
+        await self.switch_on(node)
 
     async def switch_on(self, node: Node) -> None:
         await node.switch_on(self._wiring.cluster.cluster.cluster_id)
@@ -260,7 +281,9 @@ class World:
 
 
 @contextlib.contextmanager
-def open_world(on_program: Callable[[Program], None] = lambda _program: None) -> Iterator[World]:
+def open_world(
+    on_program: Callable[[Program], None] = lambda _program: None, names: Sequence[str] = ("a", "b", "nas")
+) -> Iterator[World]:
     """Yield a cluster in which nothing runs yet; ``on_program`` is told of each start of a container."""
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory())).resolve()
@@ -285,5 +308,5 @@ def open_world(on_program: Callable[[Program], None] = lambda _program: None) ->
         stack.callback(logging.getLogger().removeHandler, world.faults)
         stack.enter_context(redirect_commands(patch))
         stack.callback(world.close)
-        world.found()
+        world.found(names)
         yield world

@@ -58,7 +58,7 @@ workloads:
 
 
 def test_a_file_asks_for_what_run_and_the_api_can() -> None:
-    app, (web, thumbs, load) = asked(SHOP)
+    app, (web, thumbs, load), _ = asked(SHOP)
     assert app == "shop"
     assert (web.kind, web.mode, web.replicas) == (Kind.CONTAINER, Mode.SERVICE, 3)
     assert web.env == {"LEVEL": "info", "COUNTRY": "NO"}

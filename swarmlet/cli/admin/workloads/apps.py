@@ -21,7 +21,10 @@ from swarmlet.model.views import WorkloadView
 
 
 class AppRow(msgspec.Struct, frozen=True, kw_only=True):
-    """An app; ``workloads`` has the state of each of its services and tasks, as ``ps`` shows it."""
+    """An app; ``workloads`` has the state of each of its services and tasks, as ``ps`` shows it.
+
+    A fleet has the number of its ``devices`` in place of ``nodes``.
+    """
 
     name: str
     state: str
@@ -29,6 +32,7 @@ class AppRow(msgspec.Struct, frozen=True, kw_only=True):
     workloads: dict[str, str]
     nodes: list[str]
     urls: list[str]
+    devices: int | msgspec.UnsetType = msgspec.UNSET
 
 
 class AppList(View, frozen=True, kw_only=True):
@@ -67,7 +71,8 @@ def _row(name: str, members: Sequence[WorkloadView]) -> AppRow:
     state, reason = state_of_app([(item.spec.own_name, item) for item in members])
     nodes = {one.node for item in members for one in item.assignments if one.state not in TERMINAL}
     urls = [link.url for item in members for link in item.links]
-    return AppRow(name=name, state=state, reason=reason, workloads=states, nodes=sorted(nodes), urls=urls)
+    row = AppRow(name=name, state=state, reason=reason, workloads=states, nodes=sorted(nodes), urls=urls)
+    return msgspec.structs.replace(row, devices=members[0].wanted) if members[0].is_fleet else row
 
 
 def _table(rows: Sequence[AppRow], *, wide: bool) -> Table:
@@ -76,9 +81,13 @@ def _table(rows: Sequence[AppRow], *, wide: bool) -> Table:
             row.name,
             row.state,
             f"{sum(state in READY for state in row.workloads.values())}/{len(row.workloads)}",
-            few(row.nodes, len(row.nodes) if wide else 3) or "-",
+            few(row.nodes, len(row.nodes) if wide else 3) or _count_devices(row),
             ",".join(row.urls if wide else row.urls[:1]) or "-",
             row.reason or "-",
         ]
         for row in rows
     ]
+
+
+def _count_devices(row: AppRow) -> str:
+    return f"{row.devices} device{'s' * (row.devices != 1)}" if row.devices else "-"

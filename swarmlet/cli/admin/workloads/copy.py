@@ -13,7 +13,7 @@ from functools import partial
 
 from swarmlet.cli.numbers import whole
 from swarmlet.cli.output import replicas
-from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.parser import Parser, add_common, add_node
 from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.client.api import Api
 from swarmlet.client.inputs import open_input, output_descriptor_of
@@ -28,12 +28,13 @@ from swarmlet.client.streams.file_copy import (
     usable_sources,
 )
 from swarmlet.errors import Code, Exit, SwarmletError, usage_error
+from swarmlet.model.fleets import AT_NODE
 from swarmlet.system import portable
 
 #: Links that get a line each.
 _MOST_LINKS = 5
 #: A workload within its application, as ``blog/db``.
-_IN_APP = r"[a-z0-9-]+/[a-z0-9-]+"
+_IN_APP = r"[a-z0-9-]+/[a-z0-9-]+(@[a-z0-9-]+)?"
 
 
 def add_cp(parser: Parser) -> None:
@@ -58,6 +59,7 @@ def add_cp(parser: Parser) -> None:
         action="store_true",
         help="accepted for compatibility with cp; folders are always copied recursively",
     )
+    add_node(parser)
     parser.set_defaults(run=copy)
 
 
@@ -70,9 +72,9 @@ def copy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if destination is not None and sources and not places:
         with _explaining(render, f"{target} may contain a partial file; run the same command again"):
             send = _upload_archive if sources == ["-"] else partial(_upload_files, sources)
-            return send(partial(_open_target, api, args.replica, destination), render)
+            return send(partial(_open_target, api, args, destination), render)
     if destination is None and sources and len(places) == len(sources):
-        opens = [partial(_open_source, api, args.replica, place, render) for place in places]
+        opens = [partial(_open_source, api, args, place, render) for place in places]
         if (descriptor := output_descriptor_of(target)) is not None:
             return _download_stream(opens, target, descriptor, render)
         refuse_target(target, len(sources))
@@ -86,15 +88,18 @@ def copy(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     raise usage_error("cp copies from this machine into a workload, or from a workload to this machine", hint)
 
 
-def _open_source(api: Api, number: int | None, place: tuple[str, str], render: Renderer) -> Remote:
+def _open_source(api: Api, args: argparse.Namespace, place: tuple[str, str], render: Renderer) -> Remote:
     """Open a path inside a replica or among its outputs; warn of an output that may be unfinished."""
-    name, replica = replicas.meant(api, place[0], number)
-    return open_source(api, api.workloads.get(name), place[1], replica, render.warn)
+    name, replica = replicas.meant(api, place[0], args.replica, args.node)
+    item = api.workloads.get(name)
+    if args.node and AT_NODE not in item.name:
+        return Remote(api, name, place[1], replica, into=False)
+    return open_source(api, item, place[1], replica, render.warn)
 
 
-def _open_target(api: Api, number: int | None, place: tuple[str, str]) -> Remote:
+def _open_target(api: Api, args: argparse.Namespace, place: tuple[str, str]) -> Remote:
     """Open a path to copy to; the workload's name may include the replica."""
-    name, replica = replicas.meant(api, place[0], number)
+    name, replica = replicas.meant(api, place[0], args.replica, args.node)
     return Remote(api, name, place[1], replica, into=True)
 
 

@@ -51,7 +51,15 @@ def add_deploy(parser: Parser) -> None:
     parser.add_argument(
         "--prune",
         action="store_true",
-        help="stop workloads of the app that are no longer in the file",
+        help="stop workloads of the app that are no longer in the file, and a fleet on the devices that"
+        " no longer match",
+    )
+    parser.add_argument(
+        "--canary",
+        action="append",
+        default=[],
+        metavar="CONDITION",
+        help="update only the devices of a fleet that match, such as ring==test, until  update resume",
     )
     parser.add_argument(
         "--detach", "-d", action="store_true", help="return as soon as the cluster has accepted the file"
@@ -212,6 +220,8 @@ def _report(
 def report_dry_run(view: DeploymentView, output: str, render: Renderer, *, tries_ports: bool = True) -> Exit:
     """Show what would change and on which nodes; return the exit code, which says whether nodes fit."""
     _show(view, output, render)
+    if isinstance(view.devices, int):
+        render.say(f"{view.app} would run on {view.devices} device{'s' * (view.devices != 1)}")
     ports.warn_taken(view.items if tries_ports else (), render)
     ports.tell_public(view.items, render)
     ports.tell_domains(view.items, render)
@@ -230,7 +240,7 @@ def _show(view: DeploymentView, output: str, render: Renderer) -> None:
     render.emit(
         view,
         output,
-        table=lambda _wide: table(view.items, places=view.dry_run),
+        table=lambda _wide: table(view.items, places=view.dry_run and not view.devices),
         names=lambda: [item.name for item in view.items],
     )
     for item in view.items:

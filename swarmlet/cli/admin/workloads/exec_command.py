@@ -13,7 +13,7 @@ from collections.abc import Callable
 from swarmlet.cli import foreign_commands
 from swarmlet.cli.numbers import whole
 from swarmlet.cli.output import replicas
-from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.parser import Parser, add_common, add_node
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.client.inputs import has_waiting_data
@@ -39,6 +39,7 @@ def add_exec(parser: Parser) -> None:
     parser.add_argument(
         "--replica", type=whole, metavar="N", help="the replica to use (default: the first running one)"
     )
+    add_node(parser)
     parser.set_defaults(run=execute)
 
 
@@ -53,7 +54,7 @@ def execute(args: argparse.Namespace, api: Api, render: Renderer) -> int:
         raise usage_error("-t requires a terminal", hint)
     if not args.interactive and has_waiting_data():
         render.warn("standard input is not passed to the command; to pass it, add  -i")
-    args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
+    args.workload, args.replica = replicas.meant(api, args.workload, args.replica, args.node)
     request = ExecRequest(
         command=command, terminal=terminal_size() if args.tty else None, replica=args.replica
     )

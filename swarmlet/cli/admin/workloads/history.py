@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import argparse
 
+from swarmlet.cli.admin.fleets import show_revisions
 from swarmlet.cli.numbers import age
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
+from swarmlet.client import fleets
 from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit
@@ -23,6 +25,8 @@ def add_history(parser: Parser) -> None:
 
 def history(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List the versions, the newest first: who made each, what it changed, and how it went."""
+    if "/" not in args.workload and (fleet := fleets.find(api, args.workload)):
+        return show_revisions(fleet, args.output, api, render)
     listed, now_ms = api.workloads.versions(args.workload), SystemClock().wall_ms()
 
     def row(one: VersionView) -> list[str]:

@@ -7,10 +7,11 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from swarmlet.cli.admin.workloads import on_node
 from swarmlet.cli.numbers import instant
 from swarmlet.cli.output import legends, tables
 from swarmlet.cli.output.for_each import with_each
-from swarmlet.cli.parser import Parser, add_app, add_common, add_output
+from swarmlet.cli.parser import Parser, add_app, add_common, add_node, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client import applications, wait
 from swarmlet.client.api import Api
@@ -167,6 +168,7 @@ def add_stop(parser: Parser) -> None:
     add_common(parser)
     parser.add_argument("workload", nargs="*", help="the name or ID (a unique prefix is enough)")
     add_app(parser, "stop all workloads of")
+    add_node(parser, on_node.HELP)
     parser.add_argument("--no-wait", action="store_true", help="do not wait until the workload has stopped")
     parser.set_defaults(run=stop)
 
@@ -177,6 +179,10 @@ def stop(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         raise usage_error(
             "no workload or app was given to stop",
             "stratoswarm stop NAME,  or  stop --app APP  for a whole app",
+        )
+    if args.node:
+        return on_node.change_on_node(
+            "stop", args.workload, args.node, api, render, apps=args.app, waits=not args.no_wait
         )
     items = applications.in_start_order(args.app, api)[::-1]
     members = [item.workload_id for item in items]

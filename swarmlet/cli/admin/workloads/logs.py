@@ -12,13 +12,14 @@ from functools import partial
 
 from swarmlet.cli.numbers import exact, moment, whole
 from swarmlet.cli.output import replicas
-from swarmlet.cli.parser import Parser, add_app, add_common
+from swarmlet.cli.parser import Parser, add_app, add_common, add_node
 from swarmlet.cli.render import Renderer
 from swarmlet.client import applications
 from swarmlet.client.api import Api
 from swarmlet.client.streams.log_stream import Open, follow, follow_lines
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, NotFoundError, SwarmletError, usage_error
+from swarmlet.model.fleets import AT_NODE, at_node
 from swarmlet.model.log_lines import PARTS, Line, LineKind, Reader
 from swarmlet.model.states import FINISHED, TERMINAL, WorkloadState
 from swarmlet.model.text import one_line
@@ -42,6 +43,7 @@ def add_logs(parser: Parser) -> None:
         "--previous", "-p", action="store_true",
         help="show the logs of the version that was rolled back, or else of the previous run",
     )  # fmt: skip
+    add_node(parser)
     parser.set_defaults(run=logs)
 
 
@@ -91,7 +93,7 @@ def logs(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 
 
 def _show_workload(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
-    args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
+    args.workload, args.replica = replicas.meant(api, args.workload, args.replica, args.node)
     if args.previous:
         return _previous(args, api, render)
     workload = _known(api, args.workload)
@@ -106,7 +108,8 @@ def _show_workload(args: argparse.Namespace, api: Api, render: Renderer) -> Exit
 
 def _of_apps(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show the newest workload of each name in applications: one after the other, or followed together."""
-    by_age = sorted(applications.members(args.app, api, ended=True), key=lambda item: item.created_ms)
+    members = applications.members(args.app, api, ended=True, node=args.node)
+    by_age = sorted(members, key=lambda item: item.created_ms)
     items = {item.spec.name: item for item in by_age}.values()
     query, width = range_of(args), max(len(item.name) for item in items)
     ends: queue.SimpleQueue[Exit | OSError] = queue.SimpleQueue()
@@ -115,7 +118,8 @@ def _of_apps(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
         writer = Writer(item.name, timestamps=args.timestamps, width=width + len(".0"))
         end: Exit | OSError = Exit.FAILED
         try:
-            show_lines(partial(api.workloads.lines, item.workload_id), query, writer, render)
+            name = item.workload_id if AT_NODE in item.name else at_node(item.workload_id, args.node)
+            show_lines(partial(api.workloads.lines, name), query, writer, render)
             end = Exit.DONE
         except SwarmletError as failure:
             end = render.fail(failure, about=item.name)
@@ -184,7 +188,7 @@ def _show_replicas(
         writer = Writer(name, last, timestamps=args.timestamps)
         return show_lines(partial(api.workloads.lines, args.workload), _query(args), writer, render)
     is_silent = _show_text(api, args.workload, _query(args), render)
-    if args.follow and args.replica is None:
+    if args.follow and args.replica is None and (not args.node or AT_NODE in workload.name):
         _follow_successors(api, workload, render)
     return is_silent
 
@@ -195,7 +199,7 @@ def _query(args: argparse.Namespace) -> dict[str, str]:
 
 def _name_before_lines(args: argparse.Namespace, workload: WorkloadView | None) -> str:
     """Return the name that stands with the replica's number before each line; empty for a single replica."""
-    if args.replica is not None:
+    if args.replica is not None or (args.node and workload and AT_NODE not in workload.name):
         return ""
     if workload is None:
         return str(args.workload)
@@ -277,14 +281,22 @@ def show_lines(read: Open, query: dict[str, str], writer: Writer, render: Render
 class Writer:
     """Formats lines; the output of several replicas has the replica's name before each line."""
 
-    def __init__(
-        self, name: str = "", last: int = 0, *, timestamps: bool = False, ours: bool = False, width: int = 0
+    def __init__(  # noqa: PLR0913 - the parts of a line
+        self,
+        name: str = "",
+        last: int = 0,
+        *,
+        timestamps: bool = False,
+        ours: bool = False,
+        width: int = 0,
+        is_numbered: bool = True,
     ) -> None:
         """Put the replicas of ``name``, up to ``last``, before lines; ``ours`` makes each text one line."""
         self._ours = ours
         self._timestamps = timestamps
         self._name = name
-        self._width = max(width, len(f"{self._name}.{last}"))
+        self._is_numbered = is_numbered
+        self._width = max(width, len(f"{self._name}.{last}") * is_numbered)
         self._is_open = False
         #: Whether it writes the output as it is.
         self.is_plain = not (name or timestamps or ours)
@@ -297,7 +309,7 @@ class Writer:
             text = b"... " + text + b" ..."
         head = b""
         if self._name:
-            name = f"{self._name}.{line.replica}"
+            name = f"{self._name}.{line.replica}" if self._is_numbered else self._name
             head = render.tinted(f"{name:<{self._width}} |", line.replica).encode() + b" "
         if self._timestamps:
             head += f"{exact(line.at_ms)} ".encode()

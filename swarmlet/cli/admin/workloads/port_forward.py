@@ -11,7 +11,7 @@ from functools import partial
 
 from swarmlet.cli.numbers import whole
 from swarmlet.cli.output import replicas
-from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.parser import Parser, add_common, add_node
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.client.streams.forwarding import forward_all
@@ -43,19 +43,20 @@ def add_port_forward(parser: Parser) -> None:
     parser.add_argument(
         "--address", default="127.0.0.1", help="the local address to listen on (default: 127.0.0.1)"
     )
+    add_node(parser)
     parser.set_defaults(run=port_forward)
 
 
 def port_forward(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Forward connections until interrupted."""
     local, port = _ports(args.ports)
-    args.workload, args.replica = replicas.meant(api, args.workload, args.replica)
+    args.workload, args.replica = replicas.meant(api, args.workload, args.replica, args.node)
     item = api.workloads.get(args.workload)
     port = port or _own_port(item)
     query = {} if port is None else {"port": str(port)}
     if args.replica is not None:
         query["replica"] = str(args.replica)
-    connect = partial(api.workloads.port, item.workload_id, **query)
+    connect = partial(api.workloads.port, args.workload if args.node else item.workload_id, **query)
     try:
         connect()[0].close()  # an unreachable port fails before anybody connects
     except SwarmletError as failure:

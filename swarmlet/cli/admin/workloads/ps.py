@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 
 from swarmlet.cli.output import listing, tables
-from swarmlet.cli.parser import Parser, add_app, add_common, add_output
+from swarmlet.cli.parser import Parser, add_app, add_common, add_node, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
@@ -36,6 +36,7 @@ def add_ps(parser: Parser) -> None:
         help="keep refreshing the list as it changes",
     )
     add_app(parser, "show only the workloads of")
+    add_node(parser, "show only what runs on this node, with its own services of each fleet")
     add_output(parser)
     parser.set_defaults(run=ps)
 
@@ -43,11 +44,12 @@ def add_ps(parser: Parser) -> None:
 def ps(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List workloads."""
     query = {"all": "true"} if args.all else {}
+    query |= {"node": args.node} if args.node else {}
 
     def of_apps(items: Sequence[WorkloadRow]) -> tuple[WorkloadRow, ...]:
         from swarmlet.client import applications  # noqa: PLC0415 - for this option alone
 
-        ids = {item.workload_id for item in applications.members(args.app, api, ended=True)}
+        ids = {item.workload_id for item in applications.members(args.app, api, ended=True, node=args.node)}
         return tuple(item for item in items if item.workload_id in ids)
 
     kind = _WORKLOADS._replace(narrow=of_apps) if args.app else _WORKLOADS

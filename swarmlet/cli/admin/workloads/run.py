@@ -12,7 +12,7 @@ from swarmlet.cli import foreign_commands
 from swarmlet.cli.admin.workloads import run_options
 from swarmlet.cli.admin.workloads.open_ports import check_open
 from swarmlet.cli.admin.workloads.run_request import build_request
-from swarmlet.cli.parser import Parser, add_common, add_output
+from swarmlet.cli.parser import Parser, add_common, add_node, add_output
 from swarmlet.cli.render import ReaderGoneError, Renderer
 from swarmlet.client import inputs, wait
 from swarmlet.client.api import Api
@@ -51,6 +51,13 @@ def add_run(parser: Parser) -> None:
         "like  docker compose run --rm",
     )
     parser.add_argument(
+        "--each",
+        action="store_true",
+        help="run the command once on each node that matches --constraint, or with --like on each device of"
+        " that fleet; one that is offline runs it when it returns",
+    )
+    add_node(parser, "with --like: the device of a fleet")
+    parser.add_argument(
         "--no-deps",
         action="store_true",
         help="with --like: do not start or wait for the service's dependencies",
@@ -81,7 +88,7 @@ def add_run(parser: Parser) -> None:
 
 def run(options: list[argparse.Action], args: argparse.Namespace, api: Api, render: Renderer) -> Exit | int:
     """Submit a workload and follow its placement; ``options`` are those of this command alone."""
-    if args.attach or args.like:
+    if (args.attach or args.like) and not args.each:
         _interrupt_on_signals()
     if args.like:
         from swarmlet.cli.admin.workloads.run_like import run_like  # noqa: PLC0415 - loads threads
@@ -91,6 +98,8 @@ def run(options: list[argparse.Action], args: argparse.Namespace, api: Api, rend
     request = _with_files(args, api, build_request(args, args.rest, render.warn), render)
     if literal := unreplaced(request.command, request.env):
         render.warn(Harmless.AS_ORIGINAL.note(literal))
+    if args.each:
+        return _run_each(args, api, request, render)
     if (args.attach or args.wait) and request.mode is Mode.DAEMON:
         render.warn(Harmless.ADVICE.note(_DAEMONS_REPEAT))
     if args.attach and inputs.has_waiting_data():
@@ -100,6 +109,18 @@ def run(options: list[argparse.Action], args: argparse.Namespace, api: Api, rend
     if args.dry_run:
         return _dry_run(api, request, args.output, render)
     return _submit(args, api, request, render, limit)
+
+
+def _run_each(args: argparse.Namespace, api: Api, request: SubmitRequest, render: Renderer) -> Exit:
+    from swarmlet.cli.admin.workloads import run_each  # noqa: PLC0415 - for this option alone
+    from swarmlet.client import each  # noqa: PLC0415 - as above
+
+    if args.dry_run or request.mode not in {Mode.SERVICE, Mode.BATCH} or request.replicas != 1:
+        detail = (
+            "--each runs one task on each node, now: it takes no other mode, count, schedule or --dry-run"
+        )
+        raise usage_error(detail, "remove that option")
+    return run_each.report(each.begin_on_nodes(api, request), args, api, render)
 
 
 def _with_files(
@@ -181,6 +202,10 @@ def _interrupt_on_signals() -> None:
 
 
 def _refuse_contradictions(args: argparse.Namespace) -> None:
+    if args.node:
+        raise usage_error(
+            "--node requires --like", f"to choose the node, use  --constraint name=={args.node}"
+        )
     if args.no_deps or args.no_tty:
         raise usage_error(
             "--no-deps and --no-tty require --like", "stratoswarm run --like APP/SERVICE -- COMMAND"

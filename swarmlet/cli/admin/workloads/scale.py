@@ -8,12 +8,14 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from swarmlet.cli.admin.fleets import report_pin, show_status
+from swarmlet.cli.admin.workloads import on_node
 from swarmlet.cli.numbers import instant, whole
 from swarmlet.cli.output import replicas
 from swarmlet.cli.output.for_each import with_each
-from swarmlet.cli.parser import Parser, add_app, add_common, add_output
+from swarmlet.cli.parser import Parser, add_app, add_common, add_node, add_output
 from swarmlet.cli.render import Renderer
-from swarmlet.client import applications, wait
+from swarmlet.client import applications, fleets, wait
 from swarmlet.client.api import Api
 from swarmlet.client.failing_devices import describe_failing, list_failing
 from swarmlet.client.polling import wait_until
@@ -22,6 +24,7 @@ from swarmlet.client.rollout import until_settled
 from swarmlet.errors import Code, Exit, error, usage_error
 from swarmlet.model.brief_views import shown_wanted
 from swarmlet.model.deployment_view import Change, ChangeView
+from swarmlet.model.fleets import PinRequest
 from swarmlet.model.membership import NodeState
 from swarmlet.model.names import to_node_name
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
@@ -33,6 +36,7 @@ from swarmlet.model.workload import ends_by_itself
 from swarmlet.tokens.durations import length_of_time
 
 _WORKLOAD = "the name or ID (a unique prefix is enough)"
+_OR_FLEET = f"{_WORKLOAD}, or a fleet"
 
 
 def _add_waiting(parser: Parser) -> None:
@@ -44,11 +48,22 @@ def _add_waiting(parser: Parser) -> None:
     )
 
 
+def _read_limit(args: argparse.Namespace) -> float | None:
+    return None if args.timeout is None else float(length_of_time(args.timeout))
+
+
+def _follow_fleet(app: str, args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
+    """Follow the rollout of a fleet to its end, unless the user detaches."""
+    if not args.detach:
+        fleets.follow(api, app, render, _read_limit(args))
+    render.out(app)
+    return Exit.DONE
+
+
 def _follow(item: WorkloadView, args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Follow a change to its end, unless the user detaches."""
     if not args.detach:
-        limit = None if args.timeout is None else float(length_of_time(args.timeout))
-        item = until_settled(api, item, render, limit)
+        item = until_settled(api, item, render, _read_limit(args))
     version = item.update.good if item.update and item.update.opens_ms else item.version
     render.out(f"{item.name}: {item.running} of {shown_wanted(item)} running, version {version}")
     return Exit.DONE
@@ -94,6 +109,7 @@ def add_restart(parser: Parser) -> None:
     add_common(parser)
     parser.add_argument("workload", nargs="*", help=_WORKLOAD)
     add_app(parser, "do a rolling restart of all services of")
+    add_node(parser, on_node.HELP)
     _add_waiting(parser)
     parser.set_defaults(run=restart)
 
@@ -103,6 +119,11 @@ def restart(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if not args.workload and not args.app:
         hint = "stratoswarm restart NAME,  or  restart --app APP  for a whole app"
         raise usage_error("no workload or app was given to restart", hint)
+    if args.node:
+        waits, limit_s = not args.detach, _read_limit(args)
+        return on_node.change_on_node(
+            "restart", args.workload, args.node, api, render, apps=args.app, waits=waits, limit_s=limit_s
+        )
 
     def restart_workload(name: str) -> None:
         with applications.suggest_app_option("restart", "restart all its services"):
@@ -122,7 +143,7 @@ def restart(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
 def add_steer(parser: Parser, action: str) -> None:
     """Add the options of ``update pause|resume|revert``."""
     add_common(parser)
-    parser.add_argument("workload", help=_WORKLOAD)
+    parser.add_argument("workload", help=_OR_FLEET)
     if action != UpdateAction.PAUSE:
         _add_waiting(parser)
     if action == UpdateAction.REVERT:
@@ -134,6 +155,8 @@ def add_steer(parser: Parser, action: str) -> None:
 
 def steer(action: UpdateAction, args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Pause an update, go on with it, or go back to the version before."""
+    if fleet := fleets.find(api, args.workload):
+        return _steer_fleet(action, fleet.app, args, api, render)
     if action is UpdateAction.REVERT and args.to is not None:
         return _follow(
             api.workloads.roll_back(args.workload, RollbackRequest(version=args.to)), args, api, render
@@ -145,6 +168,27 @@ def steer(action: UpdateAction, args: argparse.Namespace, api: Api, render: Rend
     return _follow(item, args, api, render)
 
 
+def _steer_fleet(
+    action: UpdateAction, app: str, args: argparse.Namespace, api: Api, render: Renderer
+) -> Exit:
+    if action is UpdateAction.PAUSE:
+        show_status(api.fleets.pause(app), "table", render)
+        return Exit.DONE
+    if action is UpdateAction.RESUME:
+        return _follow_fleet(api.fleets.resume(app).app, args, api, render)
+    if args.workload != app:
+        detail = f"a device switches all services of {app} at once, so they go back together"
+        raise usage_error(detail, f"stratoswarm rollback {app}")
+    if node := getattr(args, "node", None):
+        api.fleets.pin(app, node, PinRequest(revision=args.to or 0, is_previous=True))
+        code = report_pin(app, node, api, render, waits=not args.detach)
+        render.say(f"to let it follow the fleet again:  stratoswarm update unpin {app} --node {node}")
+        return code
+    for warning in api.deployments.roll_back(app, AppRollbackRequest(revision=args.to)).warnings:
+        render.warn(warning)
+    return _follow_fleet(app, args, api, render)
+
+
 def add_rollback(parser: Parser) -> None:
     """Add the options of ``rollback``."""
     add_common(parser)
@@ -154,8 +198,12 @@ def add_rollback(parser: Parser) -> None:
     )
     parser.add_argument("workload", metavar="NAME", help="an app, or one service as SERVICE or APP/SERVICE")
     parser.add_argument(
-        "--to", type=whole, metavar="N", help="roll a service back to this version; see  update history"
+        "--to",
+        type=whole,
+        metavar="N",
+        help="roll a service back to this version, or a fleet to this revision; see  update history",
     )
+    add_node(parser, "roll back only this device of a fleet, and pin it there")
     _add_waiting(parser)
     parser.set_defaults(run=rollback)
 
@@ -163,6 +211,8 @@ def add_rollback(parser: Parser) -> None:
 def rollback(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Undo the last deployment of an app, or roll back a service."""
     name = args.workload
+    if fleet := api.fleets.get(name.partition("/")[0]) if args.node else fleets.find(api, name):
+        return _steer_fleet(UpdateAction.REVERT, fleet.app, args, api, render)
     apps = set() if "/" in name else {name, to_node_name(name)} - {""}
     members = [item for item in api.workloads.list(ended=args.to is None).items if item.spec.app in apps]
     if members and args.to is None:
@@ -192,19 +242,26 @@ def _follow_changes(
 
     if not changes:
         render.say("no running service has changed")
-    return with_each([*changes], follow, render)
+    apps = dict.fromkeys(one.fleet for one in changes.values() if one.fleet)
+    code = with_each([name for name, one in changes.items() if not one.fleet], follow, render)
+    return max([code, *(_follow_fleet(app, args, api, render) for app in apps)])
 
 
 def add_status(parser: Parser) -> None:
     """Add the options of ``update status``."""
     add_common(parser)
-    parser.add_argument("workload", help=_WORKLOAD)
+    parser.add_argument("workload", help=_OR_FLEET)
+    parser.add_argument("--all", "-a", action="store_true", help="list every device of a fleet")
     add_output(parser, ("table", "json"))
     parser.set_defaults(run=status)
 
 
 def status(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Show how the update of a workload goes, or how the last one went."""
+    if fleet := fleets.find(api, args.workload):
+        view = fleets.fetch_all(api, fleet.app) if args.all else fleet
+        show_status(view, args.output, render)
+        return Exit.DONE
     item = api.workloads.get(args.workload)
     if args.output == "json":
         render.emit(item, "json", table=lambda _wide: ([], []), names=list)
@@ -323,7 +380,7 @@ def _moves_with_volumes(args: argparse.Namespace, api: Api, render: Renderer) ->
     """Move an application, or a replica that has volumes; return false for anything else."""
     from swarmlet.client import transfers  # noqa: PLC0415 - other changes need none of it
 
-    limit_s = None if args.timeout is None else float(length_of_time(args.timeout))
+    limit_s = _read_limit(args)
     job = transfers.begin_move(api, args.to, args.workload, args.replica)
     if job is not None and args.detach:
         render.out(f"{args.workload} is moving to {args.to}")

@@ -5,10 +5,11 @@ from __future__ import annotations
 import argparse
 from collections.abc import Iterable
 
+from swarmlet.cli.admin.workloads import on_node
 from swarmlet.cli.admin.workloads.deploy import follow_changes
 from swarmlet.cli.output.confirm import agree
 from swarmlet.cli.output.for_each import with_each
-from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.parser import Parser, add_common, add_node
 from swarmlet.cli.render import Renderer
 from swarmlet.client import app_removal
 from swarmlet.client.api import Api
@@ -26,6 +27,7 @@ def add_start(parser: Parser) -> None:
     add_common(parser)
     parser.add_argument("app", nargs="+", metavar="APP", help=_APP)
     parser.add_argument("--detach", "-d", action="store_true", help="do not wait until the app is running")
+    add_node(parser, on_node.HELP)
     parser.set_defaults(run=start)
 
 
@@ -40,6 +42,8 @@ def add_rm(parser: Parser) -> None:
 
 def start(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Start stopped applications as they were deployed."""
+    if args.node:
+        return on_node.change_on_node("start", args.app, args.node, api, render, waits=not args.detach)
     started: list[ChangeView] = []
 
     def start_one(name: str) -> None:

@@ -54,7 +54,7 @@ def refuse_dashboard_proxy(context: Context, specs: Iterable[WorkloadSpec], app:
     cluster = context.services.cluster.whole
     if not cluster.dashboard or _is_trusted(context):
         return
-    proxies = [row.spec for row in cluster.workloads.values() if row.spec.proxy]
+    proxies = [row.spec for row in cluster.listed.values() if row.spec.proxy]
     apps, names = {APP, *(spec.app for spec in proxies)} - {""}, {spec.name for spec in proxies}
     if app in apps or any(
         spec.proxy or spec.name in names or spec.app in apps or (spec.one_off and spec.one_off.app in apps)
@@ -77,7 +77,7 @@ def refuse_privileged_image(context: Context, image: str) -> None:
     cluster, wanted = context.services.cluster.whole, untagged(short_name(image))
     users = (
         row.spec
-        for row in _newest(cluster, cluster.workloads)
+        for row in _newest(cluster, cluster.listed)
         if any(untagged(short_name(one.image)) == wanted for one in _images(cluster, row) if one.image)
     )
     refuse_privileged(context, users)

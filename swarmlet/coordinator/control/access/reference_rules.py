@@ -43,7 +43,7 @@ class Part:
     def newest(self) -> Mapping[str, Mapping[tuple[str, str], WorkloadRecord]]:
         """The newest workload with each name, by its application as commands spell that."""
         newest: defaultdict[str, dict[tuple[str, str], WorkloadRecord]] = defaultdict(dict)
-        rows = self.section.whole.workloads.values()
+        rows = self.section.whole.listed.values()
         for row in sorted(rows, key=lambda row: (not row.stopping, row.created_ms)):
             app, name = row.spec.app, row.spec.own_name
             newest[to_node_name(app) or app or name][app, name] = row

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from swarmlet.model import backups, coordinators, network_spec, offsite, people, requests, spec
+from swarmlet.model.fleets import FleetSettings
 from swarmlet.model.node_updates import NodeUpdateRequest
 from swarmlet.model.objects import ObjectsRequest
 from swarmlet.model.pulls import Finding
@@ -108,7 +109,9 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
         "omitted": Class.NEIGHBOUR,
         "unquoted": Class.NEIGHBOUR,
         "confirmed": Class.NEIGHBOUR,
+        "canary": Class.NODE,
     },
+    FleetSettings: {"where": Class.NODE},
     requests.MigrateRequest: {"node": Class.NODE},
     requests.MintRequest: {"replace": Class.NODE},
     requests.ProxyRequest: {"node": Class.NODE},
@@ -144,6 +147,7 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
         "identities": Class.BACKUP,
         "node": Class.NODE,
         "nodes": Class.NODE,
+        "device": Class.NODE,
     },
     coordinators.LeadRequest: {"name": Class.CLUSTER},
     coordinators.VoteRequest: {"node": Class.NODE},
@@ -160,6 +164,8 @@ PARAMETERS: Final[Mapping[str, Class]] = {
     "namespaces/{name}": Class.APPLICATION,
     # Looked up in the section, like a workload: a restricted user starts and removes only their own.
     "applications/{name}": Class.WORKLOAD,
+    "fleets/{name}": Class.WORKLOAD,
+    "pins/{ref}": Class.NODE,
     "uploads/{name}": Class.BACKUP,
     "content/{digest}": Class.CONTENT,
     "images/{name}": Class.IMAGE,

@@ -6,8 +6,9 @@ command is checked once more before it is recorded. A service that has no sectio
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final, cast
 
 from msgspec.structs import replace as changed
@@ -22,6 +23,7 @@ from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.scoped_state import Section
 from swarmlet.coordinator.store import backup_records, pasted_files, queries, version_history
 from swarmlet.coordinator.store.commands import AnyCommand
+from swarmlet.coordinator.store.fleet_commands import SetVariables
 from swarmlet.coordinator.store.results import Result
 from swarmlet.coordinator.store.sqlite import Store
 from swarmlet.coordinator.store.work_commands import (
@@ -50,6 +52,8 @@ class Sections:
         #: The services for users of the whole cluster.
         self.whole = services
         self._sections: dict[str, tuple[Section, Services]] = {}
+        #: The same by their labels in lower case, as constraints compare them.
+        self._by_label: dict[str, list[Section]] = {}
         services.on_changed(self._follow)
 
     def context(self, access: Access, key: str = "") -> Context:
@@ -60,16 +64,36 @@ class Sections:
         if scope not in self._sections:
             section = Section(whole.cluster, scope)
             self._sections[scope] = section, _services(whole, section, scope)
+            self._by_label.setdefault(scope.lower(), []).append(section)
         section, services = self._sections[scope]
         writer = _Guarded(LockCheckingWriter(whole, key), section, scope)
-        return Context(services, access, _EmptyStore(whole.store, section), writer, key)
+        widen = partial(Context.of_cluster, whole, access, key)
+        return Context(services, access, _EmptyStore(whole.store, section), writer, key, widen)
 
     def _follow(self, _command: AnyCommand, result: Result) -> None:
         if result.people:
             scopes = {principal.scope for principal in self.whole.cluster.people.everybody()}
             self._sections = {scope: entry for scope, entry in self._sections.items() if scope in scopes}
-        for section, _ in self._sections.values():
+            self._by_label = {}
+            for scope, (section, _) in self._sections.items():
+                self._by_label.setdefault(scope.lower(), []).append(section)
+        for section in self._list_concerned(result):
             section.follow(result)
+
+    def _list_concerned(self, result: Result) -> Iterable[Section]:
+        """Return the sections that a command may have changed; one about devices concerns only theirs."""
+        cluster = self.whole.cluster
+        records = (cluster.assignments.get(key) for key in result.assignments)
+        ids = {*result.workloads, *(one.workload_id if one else "" for one in records)}
+        rows = [*map(cluster.workloads.get, ids)]
+        keys = {*result.instances, *(row.instance for row in rows if row)}
+        devices = [one.device if (one := cluster.apps.instances.get(key)) else None for key in keys]
+        is_wider = result.nodes or result.gone_nodes or result.gone_workloads or result.gone_assignments
+        if is_wider or not (self._sections and all(rows) and all(devices)):
+            return [section for section, _ in self._sections.values()]
+        nodes = filter(None, (cluster.nodes.get(one.node_uid) for one in devices if one))
+        labels = {f"{key}={value}".lower() for node in nodes for key, value in node.labels.items()}
+        return [section for label in labels for section in self._by_label.get(label, ())]
 
 
 def _services(whole: Services, section: Section, scope: str) -> Services:
@@ -119,7 +143,11 @@ class _Guarded:
             SwarmletError: As there, and ``SWL-716`` for a command that reaches beyond the section.
         """
         ids, specs = _changed_workloads(command, self._section)
-        is_inside = all(name in self._section.workloads for name in ids)
+        rows = map(self._section.workloads.get, ids)
+        # A fleet's pattern stands for devices outside the section too.
+        is_inside = all(row and not row.fleet_role for row in rows)
+        if isinstance(command, SetVariables):
+            is_inside = command.node_uid in self._section.nodes
         if not is_inside or not all(has_workload(self._scope, spec) for spec in specs):
             raise error(Code.OUTSIDE_THE_SCOPE, user=command.actor.partition(":")[2], scope=self._scope)
         return await self._writer.apply(command)

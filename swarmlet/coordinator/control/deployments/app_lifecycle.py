@@ -16,17 +16,20 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.plans import Occasion
 from swarmlet.coordinator.control.deployments.stored_requests import request_for
-from swarmlet.coordinator.control.workloads import scaling
+from swarmlet.coordinator.control.workloads import on_node, scaling
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.devices import DeviceView
 from swarmlet.coordinator.state.instances import list_latest
 from swarmlet.coordinator.state.job_results import list_awaited
 from swarmlet.coordinator.state.names import has_failed, is_over, oldest_first, shown_name
 from swarmlet.coordinator.state.rendering import render
 from swarmlet.coordinator.state.safe_target import find_safe_target, is_unfinished
 from swarmlet.coordinator.store.work_commands import Deploy
+from swarmlet.coordinator.views.fleets import with_devices
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.apps import in_start_order
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.fleets import AT_NODE
 from swarmlet.model.names import to_node_name
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Dropped
@@ -39,6 +42,8 @@ async def start(context: Context, name: str) -> DeploymentView:
 
     A deployment that had not finished when the whole application was stopped is taken back.
     """
+    if AT_NODE in name:
+        return await _change_on_node(context, name, on_node.Action.START)
     cluster = context.services.cluster
     last = _workloads(context, name, "start")[-1]
     rows = [row for row in (list_latest(cluster, last.instance) or [last]) if not row.rollout.dropped]
@@ -47,6 +52,10 @@ async def start(context: Context, name: str) -> DeploymentView:
             f"{name} was removed",
             "deploy the app's file again; volumes that were not deleted are reused",
         )
+    if isinstance(cluster, DeviceView):
+        from swarmlet.coordinator.control.fleets.steering import start_device  # noqa: PLC0415 - for fleets alone
+
+        return await start_device(context, cluster)
     if (instance := cluster.apps.instances.get(last.instance)) is None:
         worked = cluster.whole_spec(last.workload_id, last.rollout.good if is_unfinished(last) else None)
         specs, aim = {last.spec.own_name: replace(worked, replicas=last.wanted)}, Aim()
@@ -92,6 +101,8 @@ def _list_starting(
 
 async def stop(context: Context, name: str) -> DeploymentView:
     """Stop all workloads of an application that have not ended, in one step. It can be started again."""
+    if AT_NODE in name:
+        return await _change_on_node(context, name, on_node.Action.STOP)
     await _make_way(context, _list_stopped(context, name))
     cluster, rows = context.services.cluster, _list_stopped(context, name)
     ids = tuple(row.workload_id for row in rows if not is_over(cluster, row))
@@ -106,7 +117,7 @@ async def stop(context: Context, name: str) -> DeploymentView:
         ChangeView(name=shown_name(cluster, row.spec), change=Change.REMOVE, workload_id=row.workload_id)
         for row in stopped
     )
-    return DeploymentView(app=command.app, items=tuple(items))
+    return with_devices(cluster, DeploymentView(app=command.app, items=tuple(items)))
 
 
 def _list_stopped(context: Context, name: str) -> list[WorkloadRecord]:
@@ -120,6 +131,8 @@ def _list_stopped(context: Context, name: str) -> list[WorkloadRecord]:
 
 async def restart(context: Context, name: str) -> DeploymentView:
     """Exchange the replicas of all running services of an application, in one step."""
+    if AT_NODE in name:
+        return await _change_on_node(context, name, on_node.Action.RESTART)
     cluster = context.services.cluster
     running = [row for row in _workloads(context, name, "restart --app") if not is_over(cluster, row)]
     services = [row for row in running if not ends_by_itself(row.spec)]
@@ -148,7 +161,7 @@ async def restart(context: Context, name: str) -> DeploymentView:
         )
         for row in rows
     )
-    return DeploymentView(app=app, items=tuple(items))
+    return with_devices(cluster, DeploymentView(app=app, items=tuple(items)))
 
 
 async def remove(context: Context, name: str) -> DeploymentView:
@@ -182,6 +195,13 @@ async def _make_way(context: Context, rows: Sequence[WorkloadRecord]) -> None:
     """Let an operation that holds some workloads end first; a restricted user cannot cancel one."""
     if not context.access.scope:
         await context.services.transfers.jobs.make_way(Claim.of_rows(rows))
+
+
+async def _change_on_node(context: Context, reference: str, action: on_node.Action) -> DeploymentView:
+    """Change the daemons of an app, or one daemon, on the node that a name such as ``monitor@pi`` has."""
+    name, _, node = reference.rpartition(AT_NODE)
+    rows = oldest_first(context.services.cluster, name) if name else []
+    return await on_node.change(context, rows or [lookup.workload(context, name)], node, action)
 
 
 def _workloads(context: Context, name: str, command: str) -> list[WorkloadRecord]:

@@ -39,7 +39,8 @@ Task = DeployRequest
 
 async def apply(context: Context, request: DeployRequest) -> DeploymentView:
     """Deploy what a user has sent. If a backup comes first, return the plan and the job that does both."""
-    if context.access.scope or request.no_backup:  # a restricted user's workloads have no backup folder
+    # A restricted user's workloads have no backup folder, and each device of a fleet backs itself up.
+    if context.access.scope or request.no_backup or request.fleet:
         return await deploy.deploy(context, request)
     if not any(one.backup and one.backup.folder for one in _list_known(context, request)):
         return await deploy.deploy(context, request)
@@ -72,6 +73,8 @@ def _claim(cluster: ClusterState, app: str) -> Claim:
 
 def find_policy(cluster: ClusterState, plan: Plan) -> BackupPolicy | None:
     """Return the settings for the backup that a deployment needs first; ``None`` if it needs none."""
+    if cluster.apps.find_fleet(plan.request.app):
+        return None
     application = application_named(cluster, plan.request.app)
     specs = {row.spec.own_name: row.spec for row in application.workloads} if application else {}
     specs |= {diff.spec.own_name: diff.spec for diff in plan.diffs}
@@ -84,10 +87,10 @@ def find_policy(cluster: ClusterState, plan: Plan) -> BackupPolicy | None:
         volumes_on(cluster.nodes[uid], own) or any(one.folder for one in own) for uid, own in owners
     )
     changes = (diff for diff in plan.diffs if diff.change in NEW and diff.spec.name not in plan.inherited)
-    return policy if has_data and any(_touches_data(cluster, diff) for diff in changes) else None
+    return policy if has_data and any(touches_data(cluster, diff) for diff in changes) else None
 
 
-def _touches_data(cluster: ClusterState, diff: Difference) -> bool:
+def touches_data(cluster: ClusterState, diff: Difference) -> bool:
     """Return whether a change runs a job, or opens data with another image than before."""
     spec, instance_id = diff.spec, cluster.apps.find_instance(diff.spec.app)
     if not spec.replicas or spec.schedule:

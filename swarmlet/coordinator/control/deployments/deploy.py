@@ -57,8 +57,15 @@ from swarmlet.coordinator.control.deployments.unasked_changes import (
     keep_finished_jobs,
     spell_variables,
 )
+from swarmlet.coordinator.control.fleets import checks as fleet_checks
 from swarmlet.coordinator.control.images import pull_rules
-from swarmlet.coordinator.control.images.deployment_images import NEW, errands_of, fetched, note
+from swarmlet.coordinator.control.images.deployment_images import (
+    NEW,
+    errands_of,
+    fetched,
+    find_asked_device,
+    note,
+)
 from swarmlet.coordinator.control.images.image_survey import PullTask
 from swarmlet.coordinator.control.images.pushed import with_image
 from swarmlet.coordinator.control.secrets import refuse_unset, with_secrets
@@ -77,6 +84,7 @@ from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model import cron
 from swarmlet.model.deployment_view import KEEPS_VERSION, Change, DeploymentView, FetchLine
+from swarmlet.model.fleets import FleetSettings
 from swarmlet.model.names import few
 from swarmlet.model.pulls import Finding
 from swarmlet.model.records import WorkloadRecord
@@ -143,6 +151,8 @@ async def planned(
     requested = _specs(request, ids)
     refuse_privileged(context, (), request.app)  # also if it only prunes
     time_zones.refuse_unknown(requested)
+    if occasion.is_by_user and not request.fleet:
+        fleet_checks.refuse_ordinary(cluster, request)
     if found is None:
         found = await _found(context, request, requested)
     now_ms = context.now_ms()
@@ -155,11 +165,13 @@ async def planned(
     warnings += tuple(
         dict.fromkeys(in_place_warnings(cluster, request.app, completed, is_by_user=occasion.is_by_user))
     )
-    warnings += tuple(host_names.doubled(request.app, completed))
-    warnings += tuple(domain_claims.misspelt_endings(completed))
-    warnings += () if request.prune else tuple(domain_claims.closed_paths(cluster, request.app, completed))
     specs = [pull_rules.with_findings(spec, found, now_ms) for spec in completed]
     specs = await _with_stored_images(context, specs, occasion.stored) if occasion.stored else specs
+    if _find_fleet(cluster, request):
+        plan = Plan(request, (), dict(zip((one.name for one in specs), ids, strict=True)), found, warnings)
+        return await _plan_pattern(context, plan._replace(occasion=occasion._replace(aim=aim)), layout, specs)
+    warnings += (*host_names.doubled(request.app, completed), *domain_claims.misspelt_endings(completed))
+    warnings += () if request.prune else tuple(domain_claims.closed_paths(cluster, request.app, completed))
     diffs = differences(
         cluster, request.app, idle.kept(cluster, request, specs), layout.renamed, prune=request.prune
     )
@@ -177,8 +189,7 @@ async def planned(
         warnings += await _check_deletions(context, request, diffs)
     volume_users.refuse_split(cluster, () if occasion.is_held else specs)
     refuse_offsite(context.access, (diff.spec for diff in diffs))  # also those that it would prune
-    warnings += tuple(host_names.still_connected(cluster, diffs))
-    warnings += tuple(host_warnings(cluster, request, diffs))
+    warnings += (*host_names.still_connected(cluster, diffs), *host_warnings(cluster, request, diffs))
     warnings += tuple(domain_claims.replaced_labels((one.row.spec, one.spec) for one in diffs if one.row))
     copies = _copies(context, request, specs) if request.copies else {}
     if _changes(diffs) and not request.dry_run:
@@ -201,6 +212,39 @@ async def planned(
         nodes=_choose_nodes(cluster, request, diffs) if request.confirmed else {},
         occasion=occasion._replace(aim=aim),
     )
+
+
+def _find_fleet(cluster: ClusterState, request: DeployRequest) -> FleetSettings | None:
+    """Return the settings of the fleet that a request deploys; one that the cluster has made has none."""
+    fleet = cluster.apps.find_fleet(request.app)
+    return request.fleet or (fleet.settings if fleet else None)
+
+
+async def _plan_pattern(context: Context, plan: Plan, layout: Layout, specs: list[WorkloadSpec]) -> Plan:
+    """Return the changes of a fleet's pattern. Nodes, ports and the runs of jobs are each device's matter."""
+    cluster, request, occasion = context.services.cluster, plan.request, plan.occasion
+    found = differences(
+        cluster, request.app, idle.kept(cluster, request, specs), layout.renamed, prune=request.prune
+    )
+    # An app that becomes a fleet may have finished jobs.
+    diffs = [
+        Difference(Change.CREATE, diff.spec)
+        if diff.row and not diff.row.is_pattern and diff.spec.name in plan.ids
+        else diff
+        for diff in _with_leaving(cluster, request.app, found, occasion)
+    ]
+    warnings = (*plan.warnings, *host_warnings(cluster, request, diffs))
+    if occasion.is_by_user:
+        refuse_foreign_data(specs)
+        warnings += await _check_deletions(context, request, diffs)
+    if not request.dry_run:
+        await refuse_missing(context, [diff.spec for diff in diffs if diff.change in NEW])
+    pulls = _find_new_pulls(cluster, request, specs) if occasion.stored is None else None
+    instance = cluster.apps.instances.get(cluster.apps.find_instance(request.app))
+    aim = replace(
+        occasion.aim, undone=(*instance.done,) if instance else (), volumes={**layout.volumes}, pulls=pulls
+    )
+    return plan._replace(diffs=diffs, warnings=warnings, occasion=occasion._replace(aim=aim))
 
 
 async def _with_stored_images(
@@ -280,7 +324,7 @@ async def try_workload(context: Context, workload: SubmitRequest) -> DeploymentV
         context.services.cluster.whole,
     )
     refuse_hidden_name(context, spec.name)
-    if any(row.spec.name == spec.name and not is_over(whole, row) for row in whole.workloads.values()):
+    if any(row.spec.name == spec.name and not is_over(whole, row) for row in whole.listed.values()):
         raise error(Code.NAME_TAKEN, name=spec.name)
     request = DeployRequest(workloads=(workload,), dry_run=True)
     return await show_dry_run(context, request, [Difference(Change.CREATE, spec)])
@@ -310,7 +354,9 @@ async def enact(context: Context, plan: Plan) -> None:
     await note(context, request.app, updated)
     listening = await context.services.check_ports([row.workload_id for row, _ in updated])
     command = make_command(context, plan, listening)
-    changes_records = command.source or (command.aim and replace(command.aim, unproven={}) != Aim())
+    changes_records = (
+        command.fleet or command.source or (command.aim and replace(command.aim, unproven={}) != Aim())
+    )
     apps = context.services.cluster.apps
     instance = apps.instances.get(apps.find_instance(request.app))
     ends_setback = instance and instance.setback
@@ -365,11 +411,13 @@ async def _errands(
     cluster = context.services.cluster
     (specs, renamed, _), _ = await _completed(context, request, requested, is_trial=True)
     diffs = differences(cluster, request.app, specs, renamed, prune=request.prune)
-    seat = seat_for(cluster, pool_of(cluster), request.app, specs) if _changes(diffs) else None
-    errands = errands_of(
-        context.services, diffs, None if seat is None else seat.node, pull=bool(request.pull)
-    )
-    return [errand for errand in errands if errand.anew or not request.dry_run]
+    if fleet := _find_fleet(cluster, request):  # devices fetch in the rollout; one says what the tags mean
+        node, is_only_asking = find_asked_device(cluster, fleet.where), True
+    else:
+        seat = seat_for(cluster, pool_of(cluster), request.app, specs) if _changes(diffs) else None
+        node, is_only_asking = seat and seat.node, request.dry_run
+    errands = errands_of(context.services, diffs, node, pull=bool(request.pull))
+    return [errand for errand in errands if errand.anew or not is_only_asking]
 
 
 async def _completed(
@@ -383,6 +431,8 @@ async def _completed(
     """Return workloads with what the cluster adds: unique names, images, secrets; refuse what is taken."""
     reader, publishing = context.reader, context.services.publishing
     sources.refuse_other_project(context.services.cluster, request)
+    if fleet := _find_fleet(context.services.cluster, request):
+        requested = _as_fleet(context, request, fleet, [*requested])
     layout = lay_out(context.services.cluster, request, requested)
     named = layout.specs
     if replicas := replicas or idle.replicas_of(context.services.cluster, request):
@@ -392,12 +442,12 @@ async def _completed(
         refuse_subnets(named)
         named, told = domain_claims.without_implied(named)
     allowed = await permitted(context, named)
-    volume_users.refuse_apart(context.services.cluster, allowed)
+    volume_users.refuse_apart(context.services.cluster, () if fleet else allowed)
     refuse_other_kind(context.services.cluster, allowed)
     renewed, now_ms = request.new_secrets or () if is_trial else (), context.services.clock.wall_ms()
     specs = [await with_secrets(reader, await with_image(reader, spec), renewed, now_ms) for spec in allowed]
     ending = _list_leaving(context.services.cluster, request, layout._replace(specs=specs))
-    publishing.refuse_taken([*specs, *ending])
+    publishing.refuse_taken([] if fleet else [*specs, *ending])
     publishing.refuse_shared(specs)
     host_names.refuse_taken(context.services.cluster, [*specs, *ending])
     specs, lost = domain_claims.claimed(context.services.cluster.whole, specs, [one.name for one in ending])
@@ -410,12 +460,28 @@ async def _completed(
     cluster = context.services.cluster
     if request.compose and request.app:
         specs, of_variables = spell_variables(cluster, request, specs)
-        specs, of_nodes = place_app(cluster, request.app, specs, request.compose)
+        specs, of_nodes = (specs, ()) if fleet else place_app(cluster, request.app, specs, request.compose)
         told += (*of_variables, *of_nodes)
-    if request.app and (request.compose or any(spec.pod for spec in specs)):
+    if request.app and not fleet and (request.compose or any(spec.pod for spec in specs)):
         specs, of_jobs = keep_finished_jobs(cluster, request.app, specs)
         told += of_jobs
     return layout._replace(specs=specs), tuple(told)
+
+
+def _as_fleet(
+    context: Context, request: DeployRequest, fleet: FleetSettings, specs: Sequence[WorkloadSpec]
+) -> list[WorkloadSpec]:
+    """Return the requested workloads of a fleet, or refuse them."""
+    if context.access.scope:
+        raise invalid_request("a restricted user cannot deploy a fleet", "ask an administrator")
+    if request.fleet:
+        fleet_checks.check_request(context.services.cluster, request, fleet)
+        return fleet_checks.complete_specs(specs, fleet)
+    # Services that are deployed again keep the variables that their file had.
+    rows = list_members(context.services.cluster, context.services.cluster.apps.find_instance(request.app))
+    names = {row.spec.own_name: row.spec.device_variables or () for row in rows}
+    each = ((spec, replace(fleet, variables=names.get(spec.name, fleet.variables))) for spec in specs)
+    return [one for spec, settings in each for one in fleet_checks.complete_specs([spec], settings)]
 
 
 def _list_leaving(cluster: ClusterState, request: DeployRequest, layout: Layout) -> list[WorkloadSpec]:

@@ -47,7 +47,7 @@ def claimed(
     if not any(spec.domains or spec.proxy for spec in specs):
         return list(specs), []
     replaced = {*ending, *(spec.name for spec in specs)}
-    rows = [row for row in cluster.workloads.values() if row.spec.name not in replaced and serves(row)]
+    rows = [row for row in cluster.listed.values() if row.spec.name not in replaced and serves(row)]
     others = [row.spec for row in rows if (row.spec.domains or row.spec.proxy) and not is_over(cluster, row)]
     if any(spec.proxy for spec in specs):
         _refuse_proxies(sum(spec.replicas for spec in (*others, *specs) if spec.proxy))
@@ -80,7 +80,7 @@ def claimed(
 
 def holder_of(cluster: ClusterState, name: str) -> str:
     """Return the words for the application that has a domain, or may get it back; else nothing."""
-    rows = (row for row in cluster.workloads.values() if serves(row) and not is_over(cluster, row))
+    rows = (row for row in cluster.listed.values() if serves(row) and not is_over(cluster, row))
     specs = (spec for row in rows for spec in (row.spec, *_possible_versions(cluster, row)))
     holders = (spec for spec in specs if any(domain.name == name for domain in spec.domains or ()))
     return next((_owner_in_words(cluster, spec) for spec in holders), "")

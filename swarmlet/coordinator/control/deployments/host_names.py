@@ -35,7 +35,7 @@ def refuse_taken(cluster: ClusterState, specs: Collection[WorkloadSpec]) -> None
     if not any(spec.names for spec in specs):
         return
     replaced = {spec.name for spec in specs}
-    rows = (row for row in cluster.workloads.values() if row.spec.names and row.spec.name not in replaced)
+    rows = (row for row in cluster.listed.values() if row.spec.names and row.spec.name not in replaced)
     holders: dict[str, WorkloadSpec] = {}
     for spec in (*(row.spec for row in rows if serves(row) and not is_over(cluster, row)), *specs):
         for name in (name for network, name in shared_names(spec) if not network):

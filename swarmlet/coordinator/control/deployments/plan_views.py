@@ -56,6 +56,10 @@ _SHOWN = 1000
 
 async def view_of(context: Context, plan: Plan) -> DeploymentView:
     """Return the changes that a plan has made; for a dry run, those that it would make."""
+    if plan.request.fleet or context.services.cluster.apps.find_fleet(plan.request.app):
+        from swarmlet.coordinator.control.fleets.status import show_plan  # noqa: PLC0415 - for fleets alone
+
+        return show_plan(context, plan)
     if plan.request.dry_run:
         view = await show_dry_run(context, plan.request, plan.diffs)
     else:

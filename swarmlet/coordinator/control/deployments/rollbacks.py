@@ -27,6 +27,7 @@ from swarmlet.coordinator.state.rendering import find_definition, render, render
 from swarmlet.coordinator.state.safe_target import find_safe_target, is_restarting
 from swarmlet.coordinator.store.results import LostRaceError, Result
 from swarmlet.coordinator.store.work_commands import Steer
+from swarmlet.coordinator.views.fleets import with_devices
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
 from swarmlet.model.names import to_node_name
@@ -72,7 +73,8 @@ async def roll_back_app(context: Context, name: str, request: AppRollbackRequest
                 raise
             continue
         app = cluster.apps.apps[instance.app_id].name
-        return DeploymentView(app=app, items=tuple(_list_changes(cluster, result)), warnings=notes)
+        view = DeploymentView(app=app, items=tuple(_list_changes(cluster, result)), warnings=notes)
+        return with_devices(cluster, view)
     raise AssertionError("the last try returns or raises")
 
 
@@ -174,9 +176,10 @@ async def _go_to(
         for name, one in specs.items()
     }
     _refuse_taken(context, specs, way.stopped)
-    refuse_split(
-        cluster, [spec for spec in specs.values() if not is_taken(cluster.whole, spec.name, spec.app)]
-    )
+    if instance.app_id not in cluster.apps.fleets:
+        refuse_split(
+            cluster, [one for one in specs.values() if not is_taken(cluster.whole, one.name, one.app)]
+        )
     steps = [(row, go_back(row, now_ms)) for row in restarting]
     way.bring(
         specs,

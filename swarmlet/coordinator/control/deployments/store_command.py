@@ -21,7 +21,7 @@ from swarmlet.coordinator.state.instances import list_members
 from swarmlet.coordinator.state.rendering import render_service
 from swarmlet.coordinator.state.safe_target import Staying, find_safe_target, is_unfinished
 from swarmlet.coordinator.state.stored_specs import Sealer
-from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, Steer
+from swarmlet.coordinator.store.work_commands import Adjust, Asked, Deploy, FleetDeployment, Steer
 from swarmlet.model.causes import CauseKind, cause_of
 from swarmlet.model.deployment_view import Change
 from swarmlet.model.records import WorkloadRecord
@@ -71,6 +71,7 @@ def make_command(context: Context, plan: Plan, listening: set[str]) -> Deploy:
         source=sources.find_new_source(cluster, request),
         aim=make_aim(cluster, plan),
         operation=plan.occasion.operation,
+        fleet=FleetDeployment(request.fleet, request.canary or ()) if request.fleet else UNSET,
     )
 
 
@@ -93,6 +94,8 @@ def with_unproven(cluster: ClusterState, instance: Instance, aim: Aim, starting:
     """
     if aim.purpose is not Purpose.DEPLOY:
         return aim
+    if (fleet := cluster.apps.fleets.get(instance.app_id)) and not instance.device:
+        return replace(aim, unproven=compare(instance.target, fleet.current))
     safe = find_safe_target(cluster, instance)
     # Whether a new image has to stay with its data is decided if this deployment fails.
     good = {name: one for name, one in safe.good.items() if safe.staying.get(name) not in _DECIDED}

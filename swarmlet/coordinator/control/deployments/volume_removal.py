@@ -13,8 +13,10 @@ from swarmlet.coordinator.control import operations, volumes
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import app_lifecycle
 from swarmlet.errors import Code, SwarmletError, usage_error
+from swarmlet.link.stream_targets import ForgetTarget
 from swarmlet.model.backups import TransferList
 from swarmlet.model.volume_list import VolumeView
+from swarmlet.model.volumes import NodeVolumes
 
 
 class Task(msgspec.Struct, frozen=True):
@@ -66,7 +68,9 @@ async def _delete_volumes(context: Context, plan: Task, job: Job) -> None:
     """Delete the volumes of a removed app once it has ended; wait for nodes that are away."""
     steps, cluster = context.services.transfers.steps, context.services.cluster
     await context.services.remove_objects(context, plan.app)
-    await steps.stop([(key, number) for key in job.holds or () for number in cluster.latest(key)])
+    on_devices = [row for row in cluster.workloads.values() if row.is_on_device and row.spec.app == plan.app]
+    ids = (*(job.holds or ()), *(row.workload_id for row in on_devices))
+    await steps.stop([(key, number) for key in ids for number in cluster.latest(key)])
     while True:
         own = [one for one in (await volumes.ask_nodes(context)).items if plan.has(one)]
         if not (away := await _delete_listed(context, own)):
@@ -79,6 +83,8 @@ async def _delete_listed(context: Context, listed: Sequence[VolumeView]) -> str:
     """Delete old copies first, so that the newest stays if any does; return the uid of a silent node."""
     for one in sorted(listed, key=lambda one: (not one.leftover, one.used_ms)):
         try:
+            if context.services.cluster.apps.find_fleet(one.app) and not one.lost:
+                await context.services.transfers.steps.ask(one.node_uid, ForgetTarget(one.app), NodeVolumes)
             await volumes.remove(context, one.node_uid, (one.workload, one.replica, one.name))
         except SwarmletError as failure:
             if failure.code == Code.NODE_UNREACHABLE:

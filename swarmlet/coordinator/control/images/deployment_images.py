@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
 from typing import Final
 
 from swarmlet.coordinator.apps.definitions import may_pull
+from swarmlet.coordinator.apps.fleet_rules import matches
 from swarmlet.coordinator.control.context import Context, Services
 from swarmlet.coordinator.control.deployments.differences import Difference
 from swarmlet.coordinator.control.images import pull_rules
@@ -18,6 +19,7 @@ from swarmlet.coordinator.state.job_results import find_done
 from swarmlet.coordinator.store.work_commands import Adjust, Deploy
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.deployment_view import Change, FetchLine
+from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.steps import all_images
 from swarmlet.model.warning_classes import Harmless, Tolerated
@@ -56,11 +58,23 @@ def errands_of(
                 yield PullTask(image, errand_for(cluster, image, None).nodes)
 
 
+def find_asked_device(cluster: ClusterState, conditions: Sequence[str]) -> NodeRecord | None:
+    """Return the device of a fleet that asks registries what tags mean; one on a metered line comes last."""
+    devices = (
+        one
+        for one in cluster.nodes.values()
+        if matches(conditions, one) and pull_rules.can_fetch(cluster, one.node_uid)
+    )
+    return min(devices, key=lambda one: (LONG_LEASE in one.labels, one.name), default=None)
+
+
 def errand_for(
     cluster: ClusterState, spec: WorkloadSpec, row: WorkloadRecord | None, seat: NodeRecord | None = None
 ) -> PullTask:
     """Return the question what the tag of a workload means now: to its nodes, or to the one that it gets."""
     nodes = {} if row is None else nodes_of(cluster, row)
+    if seat is None and (fleet := cluster.apps.find_fleet(spec.app)):
+        seat = find_asked_device(cluster, fleet.settings.where)
     if spec.together and seat is not None:
         nodes = {seat.node_uid: nodes.get(seat.node_uid, "")}
     if not nodes:

@@ -83,8 +83,8 @@ class PullLoop:
     def look(self, tasks: asyncio.TaskGroup) -> None:
         """Start what is due, in ``tasks``: a slow pull holds up no other application."""
         cluster, now_ms = self._services.cluster, self._services.clock.wall_ms()
-        names = {row.spec.name for row in cluster.workloads.values() if row.spec.pulled and not row.stopping}
-        rows = pull_rules.newest(row for row in cluster.workloads.values() if row.spec.name in names).values()
+        names = {row.spec.name for row in cluster.listed.values() if row.spec.pulled and not row.stopping}
+        rows = pull_rules.newest(row for row in cluster.listed.values() if row.spec.name in names).values()
         self._retry_ms = {name: at_ms for name, at_ms in self._retry_ms.items() if at_ms > now_ms}
         self._tidied = {key: done for key, done in self._tidied.items() if key[0] in cluster.workloads}
         self._reported = {name: last for name, last in self._reported.items() if name in cluster.workloads}

@@ -162,7 +162,7 @@ class Needed(NamedTuple):
 def _recent(cluster: ClusterState) -> Iterator[WorkloadRecord]:
     """Yield the last two workloads of each name: earlier runs of a task never start again."""
     counts = Counter[str]()
-    for row in sorted(cluster.workloads.values(), key=lambda row: -row.created_ms):
+    for row in sorted(cluster.listed.values(), key=lambda row: -row.created_ms):
         counts[row.spec.name] += 1
         if counts[row.spec.name] <= 2 or not is_over(cluster, row):
             yield row
@@ -208,7 +208,7 @@ class UnusedImages:
         """Return the images that nodes should remove now; each is returned once."""
         before, self._needed = self._needed, {}
         needed, busy = set[str](), set[str]()
-        for row in (row for row in cluster.workloads.values() if row.spec.image):
+        for row in (row for row in cluster.listed.values() if row.spec.image):
             rollout = row.rollout
             key = row.workload_id, (row.version, rollout.previous, rollout.good, rollout.next)
             names = self._needed[key] = before.get(key) or _names(cluster, row, key[1])

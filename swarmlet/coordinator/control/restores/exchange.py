@@ -26,6 +26,7 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy
 from swarmlet.coordinator.control.deployments.plans import Occasion
 from swarmlet.coordinator.control.images import pull_rules
+from swarmlet.coordinator.control.restores import on_devices
 from swarmlet.coordinator.control.restores.placement import Restore
 from swarmlet.coordinator.control.transfers import record
 from swarmlet.coordinator.nodes.image_requests import fetch_image
@@ -93,7 +94,7 @@ async def restore(context: Context, request: RestoreRequest) -> RestorePlan | Tr
     checked = await Restore.checked(context, request, refuse_busy)
     if request.deployment.dry_run:
         return checked.plan()
-    await refuse_missing(context, checked.specs)
+    await refuse_missing(context, checked.deployed)
     return await operations.begin(context, OperationKind.RESTORE, f"the restore of {checked.name}", request)
 
 
@@ -112,7 +113,7 @@ async def commit(checked: Restore, job: Job, guard: Callable[[], None] = lambda:
     It calls ``guard`` before it stops anything, which raises to prevent that.
     """
     context, request, specs, owners, *_ = checked
-    await refuse_missing(context, specs)
+    await refuse_missing(context, checked.deployed)
     places: Places = {}
     for tree in sorted(owners.keys() & request.nodes.keys()):
         node = lookup.member_named(context, request.nodes[tree])
@@ -129,7 +130,7 @@ async def _commit(checked: Restore, places: Places, guard: Callable[[], None], j
     jobs.extend(job, claim)
 
     def keeps_versions() -> bool:
-        return request.only and bool(checked.rows) and not changed_pins
+        return bool(context.services.cluster.place or (request.only and checked.rows and not changed_pins))
 
     found = () if keeps_versions() else await _fetch_images(context, request, specs, places, job)
     guard()
@@ -156,8 +157,9 @@ async def _commit(checked: Restore, places: Places, guard: Callable[[], None], j
 
 async def resume(context: Context, job: Job) -> None:
     """Go on with the restore that an earlier leader has committed."""
-    steps, cluster = context.services.transfers.steps, context.services.cluster
     plan = cast("_Plan", job.read_change(_Plan))
+    context, _ = on_devices.enter(context, plan.request)
+    steps, cluster = context.services.transfers.steps, context.services.cluster
     backed_up = BackedUpJobs(plan.done, plan.backed_up_images)
     checked = Restore(context, plan.request, plan.specs, plan.owners, (), plan.idle, backed_up)
     if job.is_holding:

@@ -16,6 +16,7 @@ from swarmlet.coordinator.apps.runner import Job
 from swarmlet.coordinator.control import lookup, operations, transfers
 from swarmlet.coordinator.control.contents import Incoming
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.fleets import places
 from swarmlet.coordinator.control.images import pushed
 from swarmlet.coordinator.control.restores import exchange
 from swarmlet.coordinator.control.restores.placement import Restore
@@ -36,6 +37,7 @@ from swarmlet.link.stream_targets import (
     ReceiveTarget,
     VolumesPart,
 )
+from swarmlet.model.backup_layout import BEFORE_DEPLOY
 from swarmlet.model.backups import (
     BACKUP_NAME,
     MOST_LISTED,
@@ -49,6 +51,7 @@ from swarmlet.model.backups import (
     UploadView,
 )
 from swarmlet.model.deployment_view import ChangeView
+from swarmlet.model.fleets import AT_NODE, at_node
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.requests import DeployRequest, ImageRequest
@@ -70,8 +73,8 @@ class Task(msgspec.Struct, frozen=True):
     place: FetchRequest | None = None
 
 
-async def listing(context: Context, request: FetchRequest) -> BackupList:
-    """List the backups in a lent folder, as its node names them."""
+async def listing(context: Context, request: FetchRequest, name: str = "") -> BackupList:
+    """List the backups in a lent folder, as its node names them; at least those with a name."""
     try:
         lender = lender_of(context.services.cluster, request)
     except SwarmletError as failure:
@@ -80,7 +83,7 @@ async def listing(context: Context, request: FetchRequest) -> BackupList:
         detail = f"the backups in {request.folder} cannot be listed: {failure.fields['detail']}"
         raise invalid_request(detail, "bring that node back online, or choose another host folder") from None
     items, damaged = [], context.services.cluster.damaged_backups
-    for view in await list_backups(context.services.transfers.steps, lender, request.folder):
+    for view in await list_backups(context.services.transfers.steps, lender, request.folder, name):
         is_damaged = (lender.node_uid, request.folder, view.app, view.made_ms // 1000) in damaged
         items.append(msgspec.structs.replace(view, verified=False) if is_damaged else view)
     return BackupList(items=tuple(items[:MOST_LISTED]))
@@ -118,7 +121,12 @@ async def from_folder(context: Context, ref: str, request: FolderRestoreRequest)
     if repeated := await operations.find_repeated(context):
         return repeated
     _check(context, request)
-    name, lender = ref[:255], lender_of(context.services.cluster, request)
+    name, cluster = ref[:255], context.services.cluster
+    if cluster.apps.find_fleet(name):
+        name = at_node(name, places.enter_for_data(context, name, request.to)[0].services.cluster.place)
+    if request.folder == BEFORE_DEPLOY and not request.node:
+        request = msgspec.structs.replace(request, node=name.partition(AT_NODE)[2] or request.to)
+    lender = lender_of(cluster, request)
     await transfers.record(context, name, f"volume restore --folder {request.folder}", lender.name)
     return await _begin(context, Task(name, request, FetchRequest(folder=request.folder, node=lender.name)))
 
@@ -153,7 +161,8 @@ async def run(context: Context, task: Task, job: Job) -> None:
 def _refuse_other_app(context: Context, ref: str, manifest: Manifest) -> None:
     """Refuse a backup that would replace another app than the one that its file or the request names."""
     app, inside = _app_of(ref), manifest.origin.app or manifest.name
-    is_namesake = manifest.origin.app and inside != ref and context.services.cluster.apps.find(ref)
+    is_known = AT_NODE in ref or context.services.cluster.apps.find(ref)
+    is_namesake = manifest.origin.app and inside != ref and is_known
     if is_namesake or manifest.name != to_node_name(app):
         detail = f"the file is named after {app}, but contains a backup of {inside}"
         raise invalid_request(detail, f"to restore that app, add  --as {inside}")
@@ -271,7 +280,7 @@ class _Target:
 
     async def running(self) -> Iterable[WorkloadSpec]:
         cluster = self.context.services.cluster
-        return [row.spec for row in cluster.workloads.values() if not is_over(cluster, row)]
+        return [row.spec for row in cluster.listed.values() if not is_over(cluster, row)]
 
     async def images(self) -> Mapping[str, str]:
         return {image.name: image.digest for image in await self.context.reader.read(queries.images)}

@@ -15,7 +15,8 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments import deploy, host_changes
 from swarmlet.coordinator.control.deployments.applications import pool_of, seat_for
 from swarmlet.coordinator.control.deployments.stored_requests import stored_request
-from swarmlet.coordinator.control.restores import kept_settings
+from swarmlet.coordinator.control.restores import kept_settings, on_devices
+from swarmlet.coordinator.state.devices import DeviceView
 from swarmlet.coordinator.state.job_results import Outcome, locate_result
 from swarmlet.coordinator.store.formats import APPS_FORMAT
 from swarmlet.coordinator.transfers import pins, restore_plans
@@ -27,6 +28,7 @@ from swarmlet.model.backups import (
     RestorePlan,
     RestoreRequest,
 )
+from swarmlet.model.fleets import at_node
 from swarmlet.model.names import to_node_name
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.volumes import Key
@@ -61,8 +63,14 @@ class Restore(NamedTuple):
         """Return a restore, or raise its refusal; ``claim`` refuses an instance that another job has."""
         await context.services.state_writer.require_format(APPS_FORMAT)  # before any volume is replaced
         were_idle = request.deployment.idle or ()
-        deployment, specs = await kept_settings.checked(context, replace(request.deployment, idle=UNSET))
-        cluster, request = context.services.cluster, replace(request, deployment=deployment)
+        context, request = on_devices.enter(context, request)
+        cluster, deployment = context.services.cluster, replace(request.deployment, idle=UNSET)
+        if isinstance(cluster, DeviceView):
+            on_devices.refuse_unfit(cluster, request)
+            specs = deploy.name_specs(cluster, deployment)
+        else:
+            deployment, specs = await kept_settings.checked(context, deployment)
+        request = replace(request, deployment=deployment)
         if not specs:
             raise invalid_request("the backup contains no workload", "restore another backup")
         owners = restore_plans.owners_of(cluster, deployment, specs, request.trees)
@@ -75,7 +83,7 @@ class Restore(NamedTuple):
         restore = cls(context, request, specs, owners, (), idle, jobs)
         if not (deployment.privileged or (request.only and restore.rows)):
             host_changes.refuse_new_privileges(cluster, deployment.app, specs)
-        return await restore.with_pins()
+        return restore if cluster.place else await restore.with_pins()
 
     async def with_pins(self) -> Restore:
         """Return this restore without the pins that would keep a workload from its data."""
@@ -106,9 +114,14 @@ class Restore(NamedTuple):
         return restore_plans.list_affected(self.context.services.cluster, self.specs, self.owners)
 
     @property
+    def deployed(self) -> Sequence[WorkloadSpec]:
+        """The workloads whose files it needs; a device keeps those of its own revision."""
+        return () if self.context.services.cluster.place else self.specs
+
+    @property
     def name(self) -> str:
         """The name of the application."""
-        return self.request.deployment.app or self.specs[0].name
+        return at_node(self.request.deployment.app, self.context.services.cluster.place) or self.specs[0].name
 
     @property
     def transfer(self) -> str:
@@ -155,6 +168,10 @@ class Restore(NamedTuple):
         """Choose the node for each tree."""
         context, request, specs, owners, notes, idle, _ = self
         cluster = context.services.cluster
+        if cluster.place:
+            notes = (f"{self.name} keeps its revision", *restore_plans.describe_reruns(self._foresee_jobs()))
+            on_node = dict.fromkeys(owners, cluster.place)
+            return RestorePlan(name=self.transfer, nodes=on_node, notes=notes, is_device=True)
         nodes = restore_plans.nodes_for(cluster, pool_of(cluster), specs, owners, self._wanted)
         if request.only:
             restore_plans.refuse_parting(cluster, specs, owners, nodes)

@@ -23,6 +23,7 @@ from swarmlet.coordinator.control.restores import exchange, from_backups
 from swarmlet.coordinator.scheduling.node_pool import NodePool
 from swarmlet.coordinator.state.backup_folders import scheduled_folders
 from swarmlet.coordinator.state.cluster_state import ClusterState
+from swarmlet.coordinator.state.devices import find_place, list_views
 from swarmlet.coordinator.store import backup_records
 from swarmlet.coordinator.transfers import node_data, pins, recovery_plans, restore_plans
 from swarmlet.coordinator.transfers.application_lookup import make_origin
@@ -70,6 +71,10 @@ class _Found(NamedTuple):
     folder: str
 
     @property
+    def key(self) -> tuple[str, str, str]:
+        return self.lender.node_uid, self.folder, self.backup.name
+
+    @property
     def target(self) -> FetchTarget:
         return FetchTarget(self.backup.name, self.folder)
 
@@ -92,6 +97,11 @@ async def recover(context: Context, ref: str, request: RecoverRequest) -> Transf
     apps = _list_waiting(cluster, node, is_online=is_online)
     if not apps:
         _refuse_present(context, node)
+    if not apps and (views := list_views(cluster, node.node_uid)):
+        raise invalid_request(
+            f"the data of {views[0].app.name} on {node.name} can only go to the device that takes its place",
+            f"run  stratoswarm cluster create-join-token --replace {node.name}  and recover the new device",
+        )
     wanted = lookup.member_named(context, request.to) if request.to else node if is_online else None
     if wanted and (reason := why_unreachable(cluster, wanted)):
         raise invalid_request(
@@ -101,10 +111,9 @@ async def recover(context: Context, ref: str, request: RecoverRequest) -> Transf
         raise invalid_request(
             f"no node shares a host folder named {request.folder}", "stratoswarm nodes ls -o wide"
         )
-    names, asked = (
-        [one.application.name for one in apps],
-        {to_node_name(name) or name for name in request.apps},
-    )
+    names = [one.application.name for one in apps]
+    own = {one.specs[0].app: one.application.name for one in apps if one.application.place}
+    asked = {own.get(name) or to_node_name(name) or name for name in request.apps}
     if unknown := sorted(asked.difference(names)):
         hint = f"choose one of {few(names, 10)}" if names else "no app is waiting for that node"
         raise invalid_request(
@@ -169,7 +178,12 @@ class _Recovery:
         names = planned.keys() if views else dict.fromkeys(self.task.apps).keys()
         waiting = _list_waiting(cluster, self.node, is_online=self.task.is_online)
         apps = [one for name in names for one in waiting if one.application.name == name]
-        backups = await self._backups(job) if any(app.volumes for app in apps) else []
+        # A folder may have more backups of a fleet than one list has.
+        prefixes = {app.application.name if app.application.place else "" for app in apps if app.volumes}
+        backups = [
+            *{one.key: one for name in sorted(prefixes) for one in await self._backups(job, name)}.values()
+        ]
+        backups.sort(key=lambda one: -one.backup.made_ms)
         agreed, pool = {one.app: one for one in self.request.confirmed or ()} | planned, pool_of(cluster)
         steps = [
             await self._plan_as_confirmed(app, agreed.get(app.application.name), backups, pool, job)
@@ -194,11 +208,14 @@ class _Recovery:
         job.view = replace(job.view, recovery=views, changes=tuple(changes.values()))
         await steps.put(steps.seal_plan(job))
 
+    def _find_place(self, app: AppOnNode) -> ClusterState:
+        return find_place(self.context.services.cluster, app.application.workloads[0])
+
     def _context_for(self, view: RecoveryView) -> Context:
         return dataclasses.replace(self.context, key=f"{self.context.key} {view.app}")
 
-    async def _backups(self, job: Job) -> list[_Found]:
-        """Return the backups in all folders that have got some, the newest first."""
+    async def _backups(self, job: Job, name: str) -> list[_Found]:
+        """Return the backups in all folders that have got some; at least those with a name."""
         context, cluster, found = self.context, self.context.services.cluster, list[_Found]()
         folders = await context.reader.read(backup_records.folders) | scheduled_folders(cluster)
         job.report("looking for backups")
@@ -206,14 +223,14 @@ class _Recovery:
             for lender in lenders_of(cluster, folder, ""):
                 try:
                     listed = await from_backups.listing(
-                        context, FetchRequest(folder=folder, node=lender.name)
+                        context, FetchRequest(folder=folder, node=lender.name), name
                     )
                 except SwarmletError as failure:
                     if self.request.dry_run or lender.node_uid != self.node.node_uid:  # said with the plan
                         job.warn(Harmless.STATE.note(failure.fields.get("detail") or failure.what))
                 else:
                     found += (_Found(backup, lender, folder) for backup in listed.items)
-        return sorted(found, key=lambda one: -one.backup.made_ms)
+        return found
 
     async def _plan_as_confirmed(
         self,
@@ -239,7 +256,7 @@ class _Recovery:
     async def _plan(
         self, app: AppOnNode, backups: Sequence[_Found], pool: NodePool, job: Job, wanted: NodeRecord | None
     ) -> _Step:
-        cluster, name = self.context.services.cluster, app.application.name
+        cluster, name = self._find_place(app), app.application.name
         skipped = RecoveryView(app=name, state=RecoveryState.SKIPPED)
         if why := recovery_plans.why_left(app, is_named=bool(self.request.apps)):
             return _Step(app, replace(skipped, notes=(why,)))
@@ -247,7 +264,9 @@ class _Recovery:
         usable = await self._newest_usable(app, backups, notes, job) if app.volumes else None
         if app.volumes and usable is None:
             return _Step(app, replace(skipped, notes=(*notes, recovery_plans.why_no_backup(cluster, app))))
-        target = recovery_plans.target_for(cluster, pool, app, self.node, wanted)
+        target = (
+            self.node if cluster.place else recovery_plans.target_for(cluster, pool, app, self.node, wanted)
+        )
         if isinstance(target, str):
             return _Step(app, replace(skipped, notes=(*notes, target)))
         notes += pins.notes_of(app.specs, recovery_plans.pins_for(app, self.node, target))
@@ -273,14 +292,14 @@ class _Recovery:
             except SwarmletError as failure:
                 why = failure.what
             else:
-                if not (why := recovery_plans.why_unusable(self.context.services.cluster, app, contents)):
+                if not (why := recovery_plans.why_unusable(self._find_place(app), app, contents)):
                     return found, contents
             notes += [why] * (len(notes) < _MOST_NOTED)
         return None
 
     def _read_contents(self, app: AppOnNode, summary: Summary) -> Contents:
         """Return what a backup has for an application, or raise why it has nothing."""
-        cluster, described = self.context.services.cluster, read_description(summary)
+        cluster, described = self._find_place(app), read_description(summary)
         if summary.manifest.name != app.application.name:
             raise invalid_request(f"{summary.file} is a backup of another app", "choose another backup")
         specs = deploy.name_specs(cluster, described.deployment)

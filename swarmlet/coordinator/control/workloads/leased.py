@@ -51,7 +51,7 @@ async def run(services: Services) -> None:
 async def stop_lapsed(services: Services) -> None:
     """Stop the workloads whose leases have lapsed; a stop that fails is tried at the next call."""
     context = Context.of_coordinator(services, Role.OPERATOR)
-    for lapsed in services.client_leases.lapsed(services.cluster.workloads.values(), services.clock.boot()):
+    for lapsed in services.client_leases.lapsed(services.cluster.listed.values(), services.clock.boot()):
         try:
             view = await submissions.stop(context, lapsed)
         except SwarmletError as failure:

@@ -18,12 +18,15 @@ from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.applications import pool_of
 from swarmlet.coordinator.control.secrets import with_secrets
 from swarmlet.coordinator.control.workloads.submissions import create
+from swarmlet.coordinator.feasibility.user_scopes import kept_within
 from swarmlet.coordinator.scheduling.colocation import best_place, current_seat, members_of
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
+from swarmlet.coordinator.state.devices import DeviceView
 from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.errors import invalid_request
 from swarmlet.model.assignment_size import fits
+from swarmlet.model.fleets import KEPT_OF_EACH
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import OneOffRequest
 from swarmlet.model.spec import ContainerOptions, Mode, Together
@@ -72,6 +75,9 @@ async def submit(context: Context, ref: str, request: OneOffRequest) -> Workload
         pulled=service.pulled and replace(service.pulled, every="", since_ms=0),
         one_off=OneOff(service.name, service.app, _place(cluster, row, request), request.terminal),
     )
+    if request.detach and spec.one_off:
+        spec = replace(spec, one_off=replace(spec.one_off, terminal=False, detached=True), logs=KEPT_OF_EACH)
+    spec = kept_within(context.access.scope, spec) if context.access.scope else spec
     if not fits(Assignment(workload_id * 2, workload_id, 0, 1, for_node(spec))):
         raise invalid_request(
             f"the command is too long together with the variables of {name}", "pipe the command into  sh"
@@ -110,6 +116,8 @@ def _place(cluster: ClusterState, row: WorkloadRecord, request: OneOffRequest) -
 
 def _node_constraint(cluster: ClusterState, row: WorkloadRecord) -> tuple[str, ...]:
     """Return the constraint for the node that has the application of a service, or would get it."""
+    if isinstance(cluster, DeviceView):
+        return (f"id=={cluster.device.node_uid}",)
     if not row.spec.together:
         return ()
     members = members_of(cluster, row.instance) or [row]

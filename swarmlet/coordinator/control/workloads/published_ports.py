@@ -61,7 +61,7 @@ def why_unreachable(services: Services, row: WorkloadRecord) -> Iterator[tuple[s
 
 def links_of(services: Services, row: WorkloadRecord) -> tuple[Link, ...]:
     """Return the domains and the published ports that lead to a workload."""
-    if not (row.spec.domains or row.spec.ports) or is_over(services.cluster, row):
+    if not (row.spec.domains or row.spec.ports) or row.fleet_role or is_over(services.cluster, row):
         return ()
     domains = domains_of(services).of(row) if row.spec.domains else ()
     return (

@@ -286,6 +286,7 @@ def _how_to_move(context: Context, what: str, name: str, node: str) -> str:
 async def migrate(context: Context, ref: str, request: MigrateRequest) -> WorkloadView:
     """Move a replica to another node."""
     row = changeable(context, ref, "moved")
+    refuse_fleet(row)
     refuse_privileged(context, [row.spec])
     cluster = context.services.cluster
     target = lookup.member_named(context, request.node)
@@ -325,6 +326,16 @@ async def migrate(context: Context, ref: str, request: MigrateRequest) -> Worklo
         return replace(rollout, leaving=leaving, pins=pins, left=left_behind, stuck=""), row.version
 
     return await apply_decision(context, decide, row, context.intent(request))
+
+
+def refuse_fleet(row: WorkloadRecord) -> None:
+    """Refuse to move a service of a fleet."""
+    if row.fleet_role:
+        raise invalid_request(
+            f"{row.spec.app} is a fleet, which runs on each of its devices and does not move",
+            "to give a new device the place and the data of another:  stratoswarm cluster create-join-token"
+            " --replace NODE",
+        )
 
 
 def replica_to_move(row: WorkloadRecord, replica: int | None) -> int:

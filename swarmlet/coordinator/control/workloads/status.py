@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from swarmlet.coordinator.control import lookup, paging
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.fleets.places import enter_place
 from swarmlet.coordinator.control.images.pushed import with_other_tags
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.control.paging import RequestedPage
@@ -28,7 +29,7 @@ from swarmlet.coordinator.scheduling.scheduler_loop import SchedulerLoop
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import is_replaced
 from swarmlet.coordinator.state.workload_status import state_of
-from swarmlet.coordinator.views.workloads import with_left_out, workload_row, workload_view
+from swarmlet.coordinator.views.workloads import current_status, with_left_out, workload_row, workload_view
 from swarmlet.model.brief_views import WorkloadRow
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.rollout import Dropped, Obstacle
@@ -43,6 +44,7 @@ _Shown = TypeVar("_Shown", WorkloadRow, WorkloadView)
 _WORKLOADS = 1
 #: Most seconds that a request waits for its goal. Clients then see all other changes, and ask again.
 HOLD_S = 0.5
+_BEGUN = frozenset(WorkloadState) - {WorkloadState.STARTING}
 
 
 async def get(context: Context, ref: str, goal: Goal | None = None) -> WorkloadView:
@@ -60,6 +62,8 @@ def _has_reached(cluster: ClusterState, workload_id: str, goal: Goal) -> bool:
     row = cluster.workloads.get(workload_id)
     if row is None:
         return True
+    if row.is_pattern:
+        return current_status(cluster, row).state in (FINISHED if goal is Goal.ENDED else _BEGUN)
     replicas = cluster.whole.replicas(workload_id)
     if goal is Goal.ENDED:
         return not replicas.homes and state_of(row, replicas.latest, cluster.nodes) in FINISHED
@@ -68,7 +72,7 @@ def _has_reached(cluster: ClusterState, workload_id: str, goal: Goal) -> bool:
 
 def show_workload(context: Context, row: WorkloadRecord) -> WorkloadView:
     """Return a workload's view; only administrators see the values of its environment."""
-    services = context.services
+    services = enter_place(context, row).services
     cluster, row = services.cluster, services.planning.explained(row)
     prospect = prospect_of(cluster, row) if row.workload_id in cluster.waiting else Prospect(None)
     if prospect.waits_for is None and row.rollout.obstacle is Obstacle.NO_FIT:
@@ -83,26 +87,40 @@ def show_workload(context: Context, row: WorkloadRecord) -> WorkloadView:
         view = with_left_out(view, cluster, row)
     if context.role >= Role.ADMIN:
         view = replace(view, spec=cluster.whole_spec(row.workload_id, view.version))
-    if (row.spec.app or row.spec.ports or row.spec.domains) and not row.stopping:
+    if (row.spec.app or row.spec.ports or row.spec.domains) and not (row.stopping or row.is_pattern):
         view = with_network(services, row, view)
-    return with_ports(services, row, view) if row.spec.ports else view
+    return with_ports(services, row, view) if row.spec.ports and not row.fleet_role else view
 
 
 async def listing(
-    context: Context, page: RequestedPage, *, brief: bool, hidden: frozenset[WorkloadState]
+    context: Context, page: RequestedPage, *, brief: bool, hidden: frozenset[WorkloadState], node: str = ""
 ) -> Listing[WorkloadRecord]:
     """List the workloads in no ``hidden`` state, newest first; a service that stays failed is never hidden.
 
     Environments are listed without values: people copy listings, and request values one by one.
+    With a ``node`` the list has those with a replica there, and that node's own workloads of fleets.
     """
+    cluster = context.services.cluster
+    rows = (
+        _list_on_node(cluster, lookup.member_named(context, node).node_uid)
+        if node
+        else cluster.listed.values()
+    )
     return Listing(
-        paging.WORKLOADS.rest(context.services.cluster.workloads.values(), page.after),
+        paging.WORKLOADS.rest(rows, page.after),
         shown_workloads(context, brief=brief, hidden=hidden),
         lambda next_page: WorkloadList(items=(), next=next_page),
         paging.WORKLOADS.cursor,
         page.limit,
         _WORKLOADS,
     )
+
+
+def _list_on_node(cluster: ClusterState, node_uid: str) -> list[WorkloadRecord]:
+    records = (*cluster.live_on(node_uid), *cluster.ended_on(node_uid))
+    ids = {one.workload_id for one in records if cluster.latest(one.workload_id).get(one.replica) is one}
+    ids.update(*map(cluster.names.of_instance, cluster.apps.list_on_node(node_uid).values()))
+    return [*filter(None, map(cluster.workloads.get, ids))]
 
 
 def shown_workloads(

@@ -20,6 +20,7 @@ from swarmlet.model.membership import ONLINE
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.requests import AttachRequest, ExecRequest, FilesRequest
 from swarmlet.model.states import AssignmentState
+from swarmlet.model.workload import awaits_client
 
 
 class Upgrade(NamedTuple):
@@ -94,7 +95,7 @@ async def execute(context: Context, ref: str, request: ExecRequest) -> Upgrade:
 async def attach(context: Context, ref: str, request: AttachRequest) -> Upgrade:
     """Start the container of the sender's one-off task and connect to it, by ``model/exec_frames.py``."""
     row = _entered(context, ref)
-    if not row.spec.one_off or row.created_by != context.actor:
+    if not (row.spec.one_off and awaits_client(row.spec)) or row.created_by != context.actor:
         hint = f"stratoswarm exec {row.spec.full_name} -- COMMAND"
         raise invalid_request(f"{row.spec.full_name} is not a one-off task that you started", hint)
     record = running(context, row, None)

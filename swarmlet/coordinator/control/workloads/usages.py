@@ -26,7 +26,7 @@ _AT_ONCE = 64
 
 async def usage(context: Context, ref: str | None = None) -> UsageList:
     """Return the current usage of the replicas of one workload, or of all."""
-    rows = context.services.cluster.workloads.values() if ref is None else [lookup.workload(context, ref)]
+    rows = context.services.cluster.listed.values() if ref is None else [lookup.workload(context, ref)]
     return await measure(context, rows)
 
 

@@ -27,7 +27,7 @@ def claim_views(cluster: ClusterState, owners: Owners, applied: Collection[Key])
         stored[kept.workload, kept.name].add(kept.replica)
     claimed = {(key.namespace, volume_name(key.name)) for key in applied if key.kind == _KIND}
     by_id = {row.workload_id: owner for owner in owners.by_key.values() for row in owner.rows}
-    rows = sorted((row for row in cluster.workloads.values() if row.spec.volumes), key=_age)
+    rows = sorted((row for row in cluster.listed.values() if row.spec.volumes), key=_age)
     for row in {row.spec.name: row for row in rows}.values():
         owner = by_id.get(row.workload_id)
         if (owner.key.kind if owner else kind_of(row.spec)) != "StatefulSet":

@@ -85,7 +85,7 @@ async def options_for(staging: Staging, namespace: str) -> Options:
 
 def _deployed_in(cluster: ClusterState) -> Deployed:
     """Return the workloads of a cluster."""
-    rows = sorted(cluster.workloads.values(), key=lambda row: row.created_ms)
+    rows = sorted(cluster.listed.values(), key=lambda row: row.created_ms)
     return Deployed(
         running=(row.spec for row in rows if not (row.stopping or is_over(cluster, row))),
         ended=(row.spec for row in rows if not row.stopping),
@@ -105,7 +105,7 @@ def _stored_volumes(cluster: ClusterState, namespace: str) -> set[str]:
 def _unrecorded(cluster: ClusterState, namespace: str, records: Iterable[Record]) -> list[WorkloadRecord]:
     """Return the workloads of a namespace that belong to none of its records."""
     recorded = {item for record in records for item in record.fingerprints}
-    rows = (row for item, row in cluster.workloads.items() if item not in recorded and not row.stopping)
+    rows = (row for item, row in cluster.listed.items() if item not in recorded and not row.stopping)
     return [row for row in rows if namespace_of(row.spec.app) == namespace]
 
 

@@ -80,7 +80,7 @@ async def _remove_namespace(staging: Staging, stored: Mapping[Key, Record], name
     keys = [key for key in stored if key.namespace == name]
     if any(key.kind == "Secret" for key in keys) and (refusal := access.refusal(Role.ADMIN)):
         raise refusal
-    workloads = staging.context.services.cluster.workloads.values()
+    workloads = staging.context.services.cluster.listed.values()
     rows = [row for row in workloads if not row.stopping and namespace_of(row.spec.app) == name]
     await _stop(staging, rows)
     services = staging.context.services

@@ -103,7 +103,7 @@ async def change_node(kube: KubeCall) -> web.Response:
         return json_response(wanted)
     context = replace(kube.context, key="")  # a key stands for one command
     if request is not None:
-        await nodes.label(context, kube.name, request.labels)
+        await nodes.label(context, kube.name, request)
     if was_cordoned != is_cordoned:
         availability = Availability.CORDONED if is_cordoned else Availability.ACTIVE
         await nodes.set_availability(context, kube.name, availability)

@@ -124,7 +124,7 @@ class Staging:
 
     async def _remove_certificates(self) -> None:
         """Remove the secrets of domains that this change takes from them; warn of the others."""
-        rows = self.context.services.cluster.workloads.values() if self._certificates else ()
+        rows = self.context.services.cluster.listed.values() if self._certificates else ()
         specs = {row.workload_id: row.spec for row in rows if not row.stopping}
         for step in self._steps:
             if isinstance(step, StopWorkload):

@@ -44,7 +44,7 @@ _LASTING_MS: Final = 300_000
 Observe = Callable[[WorkloadRecord], Now]
 
 
-class _Failure(NamedTuple):
+class Culprit(NamedTuple):
     """The workload with which a deployment fails, and why."""
 
     row: WorkloadRecord
@@ -53,7 +53,30 @@ class _Failure(NamedTuple):
 
 def revert_of(application: Dependencies, observe: Observe, now_ms: int) -> Deploy | None:
     """Return the command that takes back a failed deployment of an application, if there is one."""
-    cluster, instance = application.cluster, application.instance
+    found = _find_culprit(application, observe, now_ms)
+    if found is None:
+        return None
+    (failure, updated), cluster, instance = found, application.cluster, application.instance
+    if instance is None:
+        steer = _steer(failure.row, _why(failure.row, failure), "", now_ms)
+        steer = _after_later_failure(cluster.workloads[steer.workload_id], steer)
+        return Deploy(at_ms=now_ms, actor=ACTOR, app=failure.row.spec.app, steer=(steer,))
+    safe = find_safe_target(cluster, instance, failure.row)
+    command = give_up(application, instance, failure, updated, safe, now_ms)
+    return command if command.aim or command.steer else None
+
+
+def find_culprit(application: Dependencies, observe: Observe, now_ms: int) -> Culprit | None:
+    """Return the workload with which a watched deployment of an application has failed."""
+    found = _find_culprit(application, observe, now_ms)
+    return found and found[0]
+
+
+def _find_culprit(
+    application: Dependencies, observe: Observe, now_ms: int
+) -> tuple[Culprit, list[WorkloadRecord]] | None:
+    """Return that workload, and those whose updates can be taken back."""
+    cluster = application.cluster
     resumed = (_on_probation_again(cluster, row, now_ms) for row in application.members)
     updated = [row for row in resumed if _is_revertible(row)]
     # Without stored records only the steps of updated workloads can end a deployment.
@@ -63,14 +86,7 @@ def revert_of(application: Dependencies, observe: Observe, now_ms: int) -> Deplo
     failure = next(_failed_versions(cluster, updated, observe, now_ms), None)
     failure = failure or next(_failed_dependencies(application, updated, created, observe), None)
     failure = failure or next(_failed_additions(application, created, observe, now_ms), None)
-    if failure is None:
-        return None
-    if instance is None:
-        steer = _steer(failure.row, _why(failure.row, failure), "", now_ms)
-        steer = _after_later_failure(cluster.workloads[steer.workload_id], steer)
-        return Deploy(at_ms=now_ms, actor=ACTOR, app=failure.row.spec.app, steer=(steer,))
-    command = _give_up(application, instance, failure, updated, now_ms)
-    return command if command.aim or command.steer else None
+    return failure and (failure, updated)
 
 
 def _list_created(application: Dependencies, updated: Sequence[WorkloadRecord]) -> list[WorkloadRecord]:
@@ -84,16 +100,16 @@ def _list_created(application: Dependencies, updated: Sequence[WorkloadRecord]) 
     ]
 
 
-def _give_up(
+def give_up(  # noqa: PLR0913, PLR0917 - the instance, what has failed there, and where it goes
     application: Dependencies,
     instance: Instance,
-    failure: _Failure,
+    failure: Culprit,
     updated: Sequence[WorkloadRecord],
+    safe: SafeTarget,
     now_ms: int,
 ) -> Deploy:
-    """Return the command that gives an instance its safe target."""
+    """Return the command that gives an instance a safe target; the ``updated`` workloads may step back."""
     cluster = application.cluster
-    safe = find_safe_target(cluster, instance, failure.row)
     parts = {row.spec.own_name: row for row in application.members if row.spec.own_name in safe.good}
     remarks = "".join(f"; {text}" for text in _list_remarks(cluster, safe, parts, failure.row))
     steers = {}
@@ -170,15 +186,15 @@ def _has_failed(row: WorkloadRecord) -> bool:
 
 def _failed_versions(
     cluster: ClusterState, updated: Sequence[WorkloadRecord], observe: Observe, now_ms: int
-) -> Iterator[_Failure]:
+) -> Iterator[Culprit]:
     """Yield the versions whose updates have failed, or that die soon after them."""
     for row in updated:
         is_through = row.rollout.through or not row.is_unproven  # but for replicas on nodes that are down
         is_watched = is_through and now_ms - row.rollout.deployed_ms < PROBATION_MS
         if _has_failed(row):
-            yield _Failure(row, Why(row.rollout.reason, cause_of(row.rollout)))
+            yield Culprit(row, Why(row.rollout.reason, cause_of(row.rollout)))
         elif is_watched and (fault := _early_end(cluster, row, observe)):
-            yield _Failure(row, Why(f"soon after its update, {fault.reason}", fault.cause))
+            yield Culprit(row, Why(f"soon after its update, {fault.reason}", fault.cause))
 
 
 def _failed_dependencies(
@@ -186,7 +202,7 @@ def _failed_dependencies(
     updated: Sequence[WorkloadRecord],
     created: Sequence[WorkloadRecord],
     observe: Observe,
-) -> Iterator[_Failure]:
+) -> Iterator[Culprit]:
     """Yield the tasks and the new services for which a part of a deployment would wait for ever."""
     cluster = application.cluster
     unproven = {row.workload_id for row in updated if row.is_unproven}
@@ -195,16 +211,16 @@ def _failed_dependencies(
         for dependency in application.of(row):
             task, other = application.failed_task(dependency), dependency.row
             if task is not None and (row.workload_id in unproven or task.workload_id in new):
-                yield _Failure(task, _end_of(cluster, task))
+                yield Culprit(task, _end_of(cluster, task))
             elif row.workload_id in unproven and other.workload_id in new:
                 never_comes = dependency.condition is Condition.HEALTHY or not has_run(cluster, other)
                 if never_comes and (fault := failures.fault_of(other, observe(other), other.version)):
-                    yield _Failure(other, fault)
+                    yield Culprit(other, fault)
 
 
 def _failed_additions(
     application: Dependencies, created: Sequence[WorkloadRecord], observe: Observe, now_ms: int
-) -> Iterator[_Failure]:
+) -> Iterator[Culprit]:
     """Yield the new services that crash soon after their deployment. Kubernetes keeps trying its pods."""
     cluster = application.cluster
     for row in created if cluster.keeps_apps else ():
@@ -215,7 +231,7 @@ def _failed_additions(
             one.state is AssignmentState.FAILED or (one.restarts and one.exit_code) for one in records
         )
         if has_crashed and (fault := failures.fault_of(row, observe(row), row.version)):
-            yield _Failure(row, fault)
+            yield Culprit(row, fault)
 
 
 def _early_end(cluster: ClusterState, row: WorkloadRecord, observe: Observe) -> Why | None:
@@ -267,7 +283,7 @@ def _tried(application: Dependencies, task: WorkloadRecord) -> Adjust | None:
     return Adjust.of_pulled(earlier[-1], replace(old, tried=new.digest, checked_ms=new.checked_ms))
 
 
-def _why(row: WorkloadRecord, failure: _Failure) -> Why:
+def _why(row: WorkloadRecord, failure: Culprit) -> Why:
     if _has_failed(row):
         return Why(row.rollout.reason, cause_of(row.rollout))
     if row.workload_id == failure.row.workload_id:

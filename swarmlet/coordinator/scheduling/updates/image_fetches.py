@@ -74,7 +74,8 @@ class ImageFetches:
 
     async def _ask(self, key: ImageKey) -> None:
         try:
-            image = await self._fetch_all(key)
+            wanted = self._cluster.version(key.workload_id, key.version).spec
+            image = await fetch_version(self._cluster, self._fetch, key, wanted)
             news = ImageNews(is_over=True, failure=str(image.failure or ""), may_pass=image.may_pass)
         except Exception as fault:
             # A fault of the coordinator must not leave an update waiting for ever.
@@ -91,27 +92,30 @@ class ImageFetches:
             self._failures[key] += 1
             self._tell(key)
 
-    async def _fetch_all(self, key: ImageKey) -> FetchedImage:
-        """Let a node fetch the images of a version and of its steps; return the first failure, if any."""
-        wanted, images = self._cluster.version(key.workload_id, key.version).spec, []
-        for spec in all_images(wanted):
-            images.append(await self._fetch(key.node_uid, spec))
-            if images[-1].failure is not None:
-                return images[-1]
-        return await self._check_volumes(key, wanted, images[0])
-
-    async def _check_volumes(self, key: ImageKey, wanted: WorkloadSpec, image: FetchedImage) -> FetchedImage:
-        """Return a new image, or a failure if it would not find the data of the node's present replica."""
-        here = (one for one in self._cluster.latest(key.workload_id).values() if one.node_uid == key.node_uid)
-        ran = (one for one in here if one.state is AssignmentState.RUNNING or (one.restarts and is_live(one)))
-        old = next((one for one in ran if one.version != key.version), None)
-        if old is None or not may_keep_data(spec := self._cluster.version(key.workload_id, old.version).spec):
-            return image
-        running = await self._fetch(key.node_uid, spec, of=old.assignment_id, any_origin=True)
-        if running.may_pass and old.state is AssignmentState.RUNNING:
-            return running
-        return image._replace(failure=find_moved_volume(spec, running.volumes, wanted, image.volumes))
-
     def _tell(self, key: ImageKey) -> None:
         self._cluster.mark_dirty([key.workload_id])
         self._changed()
+
+
+async def fetch_version(
+    cluster: ClusterState, fetch: Fetch, key: ImageKey, wanted: WorkloadSpec
+) -> FetchedImage:
+    """Let a node fetch the images of a workload's next version and of its steps; return the first failure.
+
+    An image also fails if it would not find the data of the node's present replica.
+    """
+    images = []
+    for spec in all_images(wanted):
+        images.append(await fetch(key.node_uid, spec))
+        if images[-1].failure is not None:
+            return images[-1]
+    latest = cluster.latest(key.workload_id).values() if key.workload_id in cluster.workloads else ()
+    here = (one for one in latest if one.node_uid == key.node_uid)
+    ran = (one for one in here if one.state is AssignmentState.RUNNING or (one.restarts and is_live(one)))
+    old = next((one for one in ran if one.version != key.version), None)
+    if old is None or not may_keep_data(spec := cluster.version(key.workload_id, old.version).spec):
+        return images[0]
+    running = await fetch(key.node_uid, spec, of=old.assignment_id, any_origin=True)
+    if running.may_pass and old.state is AssignmentState.RUNNING:
+        return running
+    return images[0]._replace(failure=find_moved_volume(spec, running.volumes, wanted, images[0].volumes))

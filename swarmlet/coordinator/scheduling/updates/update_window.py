@@ -38,16 +38,17 @@ class Wait(NamedTuple):
 def wait_of(policy: UpdatePolicy, now_ms: int) -> Wait | None:
     """Return until when an exchange has to wait; ``None`` when it may begin now."""
     window = policy.window
-    if not window:
-        return None
-    shifts = shifts_of(window.zone, now_ms)
-    opens = opening(window.hours, shifts, now_ms // 1000)
-    if opens is None:
-        return None
-    opening_time = f"{local_time(opens, shifts)} {window.zone}"
-    return Wait(
-        opens * 1000, f"waiting for the update window ({window.hours}), which opens on {opening_time}"
+    return (
+        wait_for_hours(window.hours, window.zone, shifts_of(window.zone, now_ms), now_ms) if window else None
     )
+
+
+def wait_for_hours(hours: str, zone: str, shifts: tuple[tuple[int, int], ...], now_ms: int) -> Wait | None:
+    """Return when some hours begin next in a time zone with these offsets; ``None`` during them."""
+    if (opens := opening(hours, shifts, now_ms // 1000)) is None:
+        return None
+    opening_time = f"{local_time(opens, shifts)} {zone}"
+    return Wait(opens * 1000, f"waiting for the update window ({hours}), which opens on {opening_time}")
 
 
 def advance(workload: WorkloadRecord, following: VersionRecord | None, observed: Now) -> Next:

@@ -72,7 +72,7 @@ class WayBack:
         gone = sorted(good.keys() - self._target.services.keys())
         definitions = filter(None, (find_definition(cluster, instance, name, good[name]) for name in gone))
         earlier = {one.record.spec.name: one.record.spec.together for one in definitions}
-        for row in list_unstopped(cluster, instance.instance_id):
+        for row in () if instance.device else list_unstopped(cluster, instance.instance_id):
             spec, before = cluster.whole_spec(row.workload_id), earlier.get(row.spec.name)
             if before and spec.together and spec.own_name in self._target.services:
                 names = tuple(dict.fromkeys((*spec.together.names, *before.names)))
@@ -149,4 +149,5 @@ class WayBack:
             steer=tuple(self._steer),
             adjust=tuple(self._adjust),
             aim=aim if self._cluster.keeps_apps else UNSET,
+            instance=self._instance.instance_id if self._instance.device else UNSET,
         )

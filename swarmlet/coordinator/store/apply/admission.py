@@ -12,7 +12,7 @@ import sqlite3
 import msgspec
 
 from swarmlet.coordinator.store import queries, rows, time_limits
-from swarmlet.coordinator.store.apply import ephemeral_nodes, node_names, node_replacement
+from swarmlet.coordinator.store.apply import ephemeral_nodes, fleet_records, node_names, node_replacement
 from swarmlet.coordinator.store.apply.removal import deny, forgive, remove
 from swarmlet.coordinator.store.commands import AdmitNode, ConfirmCertificate, RenewCertificate
 from swarmlet.coordinator.store.effects import Effects
@@ -43,6 +43,7 @@ def admit_node(db: sqlite3.Connection, command: AdmitNode, effects: Effects) -> 
             "UPDATE node SET replaced_by = ? WHERE node_uid IN (?, ?)",
             (command.node_uid, replaced, token.replaces),
         )
+        fleet_records.hand_over(db, filter(None, (replaced, token.replaces)), command.node_uid, effects)
     effects.token(command.jti)
     effects.node(command.node_uid)
     effects.admission = Admission(command.node_uid, name, command.chain, replaced, command.at_ms)

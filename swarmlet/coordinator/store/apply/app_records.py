@@ -17,11 +17,14 @@ from msgspec.structs import replace
 from swarmlet.coordinator.apps import adoption, targets
 from swarmlet.coordinator.apps.definitions import may_be_job, with_pull_schedule
 from swarmlet.coordinator.apps.records import Aim, Definition, DefinitionKey, Instance, Target
+from swarmlet.coordinator.apps.registry import Registry
 from swarmlet.coordinator.store import apps, queries, rows
+from swarmlet.coordinator.store.apply import fleet_records
+from swarmlet.coordinator.store.command import Command
 from swarmlet.coordinator.store.effects import Effects
 from swarmlet.coordinator.store.results import lost_race
 from swarmlet.coordinator.store.work_commands import Adjust, AdoptApps, Asked, Deploy, Steer
-from swarmlet.model.records import NO_INSTANCE, InstanceId, VersionRecord, WorkloadRecord
+from swarmlet.model.records import NO_INSTANCE, FleetRole, InstanceId, VersionRecord, WorkloadRecord
 from swarmlet.model.rollout import Dropped
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself
 
@@ -49,11 +52,51 @@ def _find(db: sqlite3.Connection, row: WorkloadRecord) -> Instance | None:
     return next(iter(apps.read_instances(db, [row.instance])), None) if row.instance else None
 
 
-def enter(db: sqlite3.Connection, request: Asked, effects: Effects) -> InstanceId:
+def find_role(db: sqlite3.Connection, spec: WorkloadSpec, command: Command) -> FleetRole:
+    """Return the part that a new workload of a command has in a fleet."""
+    if isinstance(command, Deploy) and (command.instance or command.fleet):
+        return FleetRole.DEVICE if command.instance else FleetRole.PATTERN
+    is_fleet = db.execute("SELECT 1 FROM app WHERE name = ? AND fleet IS NOT NULL", (spec.app,)).fetchone()
+    return FleetRole.PATTERN if is_fleet else FleetRole.NONE
+
+
+def list_namesakes(db: sqlite3.Connection, name: str, command: Command) -> list[str]:
+    """Return the ids of the workloads with a name that nobody has stopped; each device has its own names."""
+    if isinstance(command, Deploy) and command.instance:
+        rows_of_device = _list_latest(db, fleet_records.require_instance(db, command.instance))
+        return [row.workload_id for row in rows_of_device if row.spec.name == name and not row.stopping]
+    query = "SELECT workload_id FROM workload WHERE name = ? AND stopping = 0 AND fleet_role <> 'device'"
+    return [workload_id for (workload_id,) in db.execute(query, (name,))]
+
+
+def _list_latest(db: sqlite3.Connection, instance: Instance) -> list[WorkloadRecord]:
+    return [*filter(None, (queries.workload(db, key) for key in instance.workloads.values()))]
+
+
+def _enter_device(db: sqlite3.Connection, request: Asked, instance: Instance, effects: Effects) -> None:
+    """Make a new workload the latest one of its service on a device; a renamed service leaves with that."""
+    spec, service = request.spec, request.spec.own_name
+    others = (row for row in _list_latest(db, instance) if row.spec.name != spec.name)
+    workloads = {row.spec.own_name: row.workload_id for row in others} | {service: request.workload_id}
+    versions = {name: known for name, known in instance.versions.items() if name in workloads}
+    revision = instance.target.services.get(service)
+    entered = replace(
+        instance,
+        workloads=workloads,
+        versions=versions | {service: {1: revision} if revision else {}},
+        abandoned=tuple(job for job in instance.abandoned if job != service),
+    )
+    apps.save_instance(db, entered, effects)
+
+
+def enter(db: sqlite3.Connection, request: Asked, command: Command, effects: Effects) -> InstanceId:
     """Make a new workload the latest one of its service, and return its instance."""
     spec, service = request.spec, request.spec.own_name
     if not spec.app or not apps.are_kept(db):
         return NO_INSTANCE
+    if isinstance(command, Deploy) and command.instance:
+        _enter_device(db, request, fleet_records.require_instance(db, command.instance), effects)
+        return command.instance
     registry = apps.load(db, spec.app, spec.name)
     instance_id = registry.find_instance(spec.app) or InstanceId(request.workload_id)
     registry.enter(instance_id, request.workload_id, spec)
@@ -71,7 +114,12 @@ def forget(db: sqlite3.Connection, row: WorkloadRecord, effects: Effects) -> Non
     if (instance := _find(db, row)) is None:
         return
     registry = apps.load(db, row.spec.app)
+    registry.put(instances=[instance])
     registry.forget(row)
+    if instance.device:
+        if registry.instances[row.instance] != instance:
+            apps.save_instance(db, registry.instances[row.instance], effects)
+        return
     if row.instance not in registry.instances:
         apps.drop_instance(db, row.instance, effects)
     apps.drop_unused(db, registry, instance.app_id, effects)
@@ -87,7 +135,7 @@ def follow_version(
     if (instance := _find(db, before)) is None:
         return
     followed = targets.follow_version(instance, before, after)
-    if followed.done != instance.done:  # it may keep running this time
+    if followed.done != instance.done and not instance.device:  # it may keep running this time
         apps.set_success(db, _key_of(instance, before), effects, has_succeeded=False)
     apps.save_instance(db, followed, effects)
 
@@ -106,7 +154,8 @@ def _key_of(instance: Instance, row: WorkloadRecord) -> DefinitionKey:
 def record_successes(db: sqlite3.Connection, workload_ids: Iterable[str], effects: Effects) -> None:
     """Record those of some workloads as done that are jobs of an app, and have succeeded with all tasks."""
     query = """
-        SELECT 1 FROM workload JOIN app_name USING (name) WHERE workload_id = ?1
+        SELECT 1 FROM workload WHERE workload_id = ?1
+        AND (fleet_role = 'device' OR name IN (SELECT name FROM app_name))
         AND NOT EXISTS (SELECT 1 FROM assignment WHERE workload_id = ?1 AND ended = 0)
     """
     for workload_id in workload_ids:
@@ -135,21 +184,33 @@ class Before(NamedTuple):
     stopped: Collection[str] = ()
 
 
+def _load_changed(db: sqlite3.Connection, command: Deploy) -> tuple[Registry, Instance | None]:
+    """Return the records of a deployment's app, and the instance that it changes."""
+    registry = apps.load(db, command.app)
+    if command.instance:
+        return registry, fleet_records.require_instance(db, command.instance)
+    return registry, registry.instances.get(registry.find_instance(command.app))
+
+
 def look_before(db: sqlite3.Connection, command: Deploy) -> Before:
     """Return what :func:`record_deployment` needs to know of the time before a deployment.
 
     Raises:
         LostRaceError: It goes back from a target that its instance no longer has, or to one that is gone.
     """
-    registry, aim = apps.load(db, command.app), command.aim or Aim()
-    if (instance := registry.instances.get(registry.find_instance(command.app))) is None:
+    (registry, instance), aim = _load_changed(db, command), command.aim or Aim()
+    if instance is None:
         return Before()
-    wanted = [DefinitionKey(instance.app_id, *one) for one in (aim.target or Target()).services.items()]
+    if command.device:
+        fleet_records.refuse_outdated(instance, command.device)
+    wanted = targets.list_keys(instance.app_id, aim.target)
     needed = targets.list_needed(registry.apps[instance.app_id], [instance]) if wanted else set()
     if (aim.base or instance.target) != instance.target or not needed.issuperset(wanted):
         raise lost_race(f"{command.app} was changed by another request at the same moment")
     changed = {*aim.defines, *targets.compare(instance.target, aim.target or instance.target)}
     ids = {*command.stop, *(instance.workloads.get(service, "") for service in changed)}
+    if instance.device:  # its workloads have its own values, which the fleet's definitions must not get
+        ids.clear()
     touched = filter(None, (queries.workload(db, workload_id) for workload_id in sorted(ids)))
     in_use = {
         row.spec.own_name: row
@@ -169,8 +230,8 @@ def record_deployment(db: sqlite3.Connection, command: Deploy, before: Before, e
     """Store the target and the revision after the workloads of a deployment have changed."""
     if not (command.aim or command.submit or command.dropped):
         return
-    registry, aim = apps.load(db, command.app), command.aim or Aim()
-    if (instance := registry.instances.get(registry.find_instance(command.app))) is None:
+    (registry, instance), aim = _load_changed(db, command), command.aim or Aim()
+    if instance is None:
         return
     app = registry.apps[instance.app_id]
     if command.dropped is Dropped.REMOVED:
@@ -183,6 +244,9 @@ def record_deployment(db: sqlite3.Connection, command: Deploy, before: Before, e
         _complete_left(db, instance, before, effects)
         if jobs != (instance.done, instance.abandoned):
             _renew_orders(db, instance, effects)
+    if instance.device:  # one device's changes add nothing to the history of its app
+        apps.save_instance(db, instance, effects)
+        return
     registry.put([app], [instance])
     apps.save(db, registry, effects)
     apps.drop_unused(db, registry, app.app_id, effects)
@@ -192,7 +256,7 @@ def _describe(command: Deploy, instance: Instance, before: Before) -> targets.Ap
     aim, stopped = command.aim or Aim(), {*command.stop} if command.dropped else ()
     known = (aim.target or instance.target).services
     new = (one.spec.own_name for one in command.submit if one.spec.own_name not in known)
-    defined = {*aim.defines, *new} & instance.workloads.keys()
+    defined = () if instance.device else {*aim.defines, *new} & instance.workloads.keys()
     # A service whose name on nodes has passed to another one has no workload.
     dropped = [name for name in known if instance.workloads.get(name, "") in {"", *stopped}]
     judged = [one.spec.own_name for one in command.update if one.joint]

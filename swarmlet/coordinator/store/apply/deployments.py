@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.definitions import find_pull_schedule, with_pull_schedule
 from swarmlet.coordinator.store import apps, operations, queries, rows, version_history
-from swarmlet.coordinator.store.apply import app_records
+from swarmlet.coordinator.store.apply import app_records, fleet_records
 from swarmlet.coordinator.store.apply.rollouts import become, keep, steer
 from swarmlet.coordinator.store.apply.workloads import check_needs, stop, submit, with_needs
 from swarmlet.coordinator.store.command import Command
@@ -29,6 +29,8 @@ from swarmlet.model.workload import WorkloadSpec, with_settings_change
 
 def deploy(db: sqlite3.Connection, command: Deploy, effects: Effects) -> None:
     """Change the workloads of an application; stopped workloads free their names first."""
+    for removal in fleet_records.list_removals(db, command):
+        deploy(db, removal, effects)
     before = app_records.look_before(db, command)
     for workload_id in command.stop:
         stop(db, workload_id, effects)
@@ -46,6 +48,7 @@ def deploy(db: sqlite3.Connection, command: Deploy, effects: Effects) -> None:
     for change in command.adjust:
         _adjust(db, change, command.at_ms, effects)
     app_records.record_deployment(db, command, before, effects)
+    fleet_records.follow_deployment(db, command, effects)
     if command.source:
         apps.set_source(db, command.app, command.source, effects)
     operations.save(db, command.operation, command.at_ms, effects)
@@ -89,7 +92,7 @@ def update(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
     workload = queries.workload(db, request.workload_id)
     if workload is None or workload.stopping:
         raise error(Code.WORKLOAD_NOT_FOUND, name=request.spec.full_name)
-    request = with_needs(db, request)
+    request = with_needs(db, request, workload.fleet_role)
     rollout = begun(workload.rollout, workload.version, at_ms, canary=request.spec.update.canary > 0)
     if request.spec.mode is not Mode.DAEMON and request.spec.replicas != workload.wanted:
         rollout = sized(rollout, workload.numbers, request.spec.replicas)
@@ -102,7 +105,8 @@ def update(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
         checks, deployed_ms = (request.image_check, request.port_check), at_ms if request.joint else 0
     rollout = replace(rollout, deployed_ms=deployed_ms, image_check=checks[0], port_check=checks[1])
     wanted = VersionRecord(request.workload_id, rollout.newest, request.spec, request.env)
-    version_history.add(db, workload, wanted, command)
+    if not workload.is_on_device:  # the history of its pattern serves all devices
+        version_history.add(db, workload, wanted, command)
     if request.at_once:
         rollout = replace(rollout, at_once=True, next=workload.rollout.next if is_restart else None)
     if request.final:
@@ -188,3 +192,5 @@ def _pulled(
 def steer_workload(db: sqlite3.Connection, command: SteerWorkload, effects: Effects) -> None:
     """Apply an administrator's change of a workload's replicas."""
     steer(db, command.steer, effects)
+    if (row := queries.workload(db, command.steer.workload_id)) and row.is_pattern:
+        fleet_records.renew_fleet(db, row.spec.app, effects)

@@ -16,7 +16,7 @@ from swarmlet.coordinator.store.results import lost_race
 from swarmlet.coordinator.store.work_commands import Steer
 from swarmlet.errors import Code, error, invalid_request
 from swarmlet.model.records import AssignmentRecord, VersionRecord, WorkloadRecord
-from swarmlet.model.rollout import Rollout, numbers_of
+from swarmlet.model.rollout import Phase, Rollout, numbers_of
 from swarmlet.model.states import TERMINAL
 
 
@@ -47,7 +47,12 @@ def become(
     rollout: Rollout,
     effects: Effects,
 ) -> None:
-    """Change the replicas and the version of a workload; the earlier version is kept."""
+    """Change the replicas and the version of a workload; the earlier version is kept.
+
+    A pattern has no replicas to exchange, so its update ends at once.
+    """
+    if workload.is_pattern:
+        rollout = replace(rollout, phase=Phase.SETTLED, good=None, deployed_ms=0, at_once=False)
     if wanted.version != workload.version:
         keep(db, VersionRecord(workload.workload_id, workload.version, workload.spec, workload.env))
     db.execute(

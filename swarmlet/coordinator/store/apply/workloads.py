@@ -31,7 +31,7 @@ from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.model.causes import CRASHES, Cause, cause_of, without_retry
 from swarmlet.model.exits import Exits
 from swarmlet.model.membership import ONLINE, NodeState
-from swarmlet.model.records import AssignmentRecord
+from swarmlet.model.records import AssignmentRecord, FleetRole
 from swarmlet.model.rollout import Moved, Rollout
 from swarmlet.model.runs import last_runs
 from swarmlet.model.spec import Mode
@@ -47,10 +47,10 @@ def submit_workload(db: sqlite3.Connection, command: SubmitWorkload, effects: Ef
 def submit(db: sqlite3.Connection, request: Asked, command: Command, effects: Effects) -> None:
     """Insert a workload of ``command``; a proxy of domains stops the failed ones before it."""
     name = request.spec.name
-    same_name = db.execute("SELECT workload_id FROM workload WHERE name = ? AND stopping = 0", (name,))
-    if any(not queries.is_over(db, workload_id) for (workload_id,) in same_name.fetchall()):
+    if not all(queries.is_over(db, key) for key in app_records.list_namesakes(db, name, command)):
         raise error(Code.NAME_TAKEN, name=name)
-    request = with_needs(db, request)
+    role = app_records.find_role(db, request.spec, command)
+    request = with_needs(db, request, role)
     predecessors = _proxies(db) if request.spec.proxy else ()
     # The scheduler adds a replica of a daemon for each node.
     rollout = Rollout(numbers="" if request.spec.mode is Mode.DAEMON else None, inherited=request.inherited)
@@ -60,8 +60,9 @@ def submit(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
         )
     db.execute(
         """
-        INSERT INTO workload (workload_id, name, spec, env, created_ms, created_by, rollout, instance_id)
-        VALUES (?, ?, ?, ?, ?, ?, ?, ?)
+        INSERT INTO workload
+            (workload_id, name, spec, env, created_ms, created_by, rollout, instance_id, fleet_role)
+        VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)
         """,
         (
             request.workload_id,
@@ -71,7 +72,8 @@ def submit(db: sqlite3.Connection, request: Asked, command: Command, effects: Ef
             command.at_ms,
             command.actor,
             None if rollout == Rollout() else rows.text(rollout),
-            app_records.enter(db, request, effects),
+            app_records.enter(db, request, command, effects),
+            role.value,
         ),
     )
     effects.workload(request.workload_id)  # the first workload of a result is the new one
@@ -86,10 +88,13 @@ def _proxies(db: sqlite3.Connection) -> list[str]:
     return [row.workload_id for row in candidates if row and row.spec.proxy]
 
 
-def with_needs(db: sqlite3.Connection, request: Asked) -> Asked:
-    """Return a request whose secrets exist, as far as it ``returns``; else raise as :func:`check_needs`."""
+def with_needs(db: sqlite3.Connection, request: Asked, role: FleetRole) -> Asked:
+    """Return a request whose secrets exist, as far as it ``returns``; else raise as :func:`check_needs`.
+
+    The secrets of a pattern may have a value on each device alone.
+    """
     if not request.returns:
-        check_needs(db, request.spec)
+        check_needs(db, replace(request.spec, secrets=()) if role is FleetRole.PATTERN else request.spec)
         return request
     secrets = []
     for item in request.spec.secrets:
@@ -120,8 +125,11 @@ def stop_workload(db: sqlite3.Connection, command: StopWorkload, effects: Effect
 
 
 def stop(db: sqlite3.Connection, workload_id: str, effects: Effects) -> None:
-    """Mark a workload as stopping, and request the stop of its replicas."""
-    if queries.workload(db, workload_id) is None:
+    """Mark a workload as stopping, and request the stop of its replicas.
+
+    Those on a device of a fleet stop with its next exchange, which also has their successors.
+    """
+    if (workload := queries.workload(db, workload_id)) is None:
         raise error(Code.WORKLOAD_NOT_FOUND, name=workload_id)
     changed = db.execute(
         "UPDATE workload SET stopping = 1, pending_reason = '' WHERE workload_id = ? AND stopping = 0",
@@ -129,7 +137,7 @@ def stop(db: sqlite3.Connection, workload_id: str, effects: Effects) -> None:
     )
     if changed.rowcount:
         effects.workload(workload_id)
-    live = queries.assignments(db, workload_id=workload_id, live=True)
+    live = () if workload.is_on_device else queries.assignments(db, workload_id=workload_id, live=True)
     for assignment in live:
         ask_to_stop(db, assignment, effects)
 
@@ -175,7 +183,7 @@ def plan_assignments(db: sqlite3.Connection, command: PlanAssignments, effects: 
     for assignment_id in command.stop:
         ask_to_stop(db, _require_assignment(db, assignment_id), effects)
     for place in command.place:
-        _place(db, place, command.at_ms, effects)
+        place_replica(db, place, command.at_ms, effects)
     for workload_id, reason in sorted(command.pending.items()):
         _set_pending_reason(db, workload_id, reason, effects)
     operations.save(db, command.operation, command.at_ms, effects)
@@ -208,7 +216,8 @@ _KEEP_EXITS = """
 """
 
 
-def _place(db: sqlite3.Connection, place: Place, at_ms: int, effects: Effects) -> None:
+def place_replica(db: sqlite3.Connection, place: Place, at_ms: int, effects: Effects) -> None:
+    """Add an assignment, unless its workload, its replica or its node is gone, or its epoch is old."""
     workload = queries.workload(db, place.workload_id)
     if workload is None or workload.stopping:
         raise _not_placed(place, "the workload was stopped or removed")

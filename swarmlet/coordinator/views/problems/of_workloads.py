@@ -228,7 +228,7 @@ def _of_update(cluster: ClusterState, row: WorkloadRecord, workload: AffectedWor
 
 def of_setbacks(cluster: ClusterState) -> Iterator[Symptom]:
     """Yield a symptom for each deployment that has failed with a workload which it had added."""
-    for instance in cluster.apps.instances.values():
+    for instance in map(cluster.apps.instances.__getitem__, cluster.apps.list_ordinary()):
         if (setback := instance.setback) and (row := cluster.workloads.get(setback.workload_id)):
             yield Symptom(
                 f"update:{row.workload_id}:{row.version}",

@@ -158,7 +158,7 @@ def run(replica: Replica, root: Path, case: list[str], *, into: bool) -> Exit:
     render = Renderer()
     try:
         with contextlib.chdir(root / ("from" if into else "to")):
-            return copy.copy(argparse.Namespace(paths=paths, replica=None), replica, render)
+            return copy.copy(argparse.Namespace(paths=paths, replica=None, node=None), replica, render)
     except SwarmletError as failure:
         return render.fail(failure)
     finally:

@@ -240,6 +240,7 @@ def test_each_command_of_users_has_words() -> None:
         "suspect-clone",
         "found-api-authority",
         "step-node-update",
+        "change-devices",
     ]
     tags = {kind.__struct_config__.tag for kind in get_args(AnyCommand)}
     assert tags - {*sentences._WORDS, *sentences._OWN, *FREQUENT, *by_itself} == {

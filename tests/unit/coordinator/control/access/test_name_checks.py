@@ -32,7 +32,7 @@ PLAIN = {
         priority parallel retries deadline_s spread_by cloud_metadata restricted guarded privileges
         outputs outputs_keep_s port user scratch stop_signal files health update ports pushed
         packages logs secrets volumes schedule isolation container folders backup pull pulled before
-        one_off lease_s one_per_core pod domains""",
+        one_off lease_s one_per_core pod domains device_variables""",
     "FolderCopy": "host_path",
     "ImageRequest": "merge",
     # Its request is checked when it is sent.
@@ -98,14 +98,20 @@ PLAIN = {
     "EnterRequest": "api endpoints",
     "EventRequest": "text",
     "ExecRequest": "command terminal replica",
-    "OneOffRequest": "command entrypoint env user terminal no_deps",
+    "OneOffRequest": "command entrypoint env user terminal no_deps detach",
+    "PinRequest": "revision is_previous",
+    "VariablesRequest": "variables",
+    "FleetSettings": "variables update",
+    "FleetUpdate": "max_failures window healthy_for_s deadline_s on_failure",
+    "LabelsRequest": "stop_apps",
+    "RenameRequest": "stop_apps",
     "AttachRequest": "terminal",
-    "OneOff": "of app together terminal",
+    "OneOff": "of app together terminal detached",
     "FilesRequest": "path into replica",
     "OutputsRequest": "path replica",
     "AppSource": "folder repository",
     "DeployRequest": "copies workloads prune dry_run pull every timezone found compose idle privileged source"
-    " named_by_folder no_backup",
+    " named_by_folder no_backup fleet",
     "Finding": "digest is_new before",
     "ObjectsRequest": "deployment together spread without",
     "ScaleRequest": "replicas",
@@ -127,7 +133,7 @@ PLAIN = {
     "LoginRequest": "code digest",
 }
 PLAIN_QUERIES = """after all before block follow leave-volumes limit offset parts port previous prune replica
-    since size span tail verify view wait people work"""
+    since size span state tail verify view wait people work"""
 
 
 def structs_in(*types: Any) -> set[type]:

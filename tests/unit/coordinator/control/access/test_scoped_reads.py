@@ -12,6 +12,7 @@ from swarmlet.coordinator.control.access import scopes
 UNREACHED = {
     "dismissals.dismissals", "objects.has_any", "queries.audit_of_users", "queries.node", "queries.secrets",
     "queries.token", "queries.tokens", "receivers.notices", "receivers.receivers",
+    "queries.last_secret_version",
 }  # fmt: skip
 
 

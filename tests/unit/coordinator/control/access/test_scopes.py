@@ -38,6 +38,9 @@ OPEN = {
     ("GET", "/v1/nodes"),
     ("GET", "/v1/nodes/{ref}"),
     ("GET", "/v1/nodes/{ref}/history"),
+    ("GET", "/v1/nodes/{ref}/values"),
+    ("PATCH", "/v1/nodes/{ref}/variables"),
+    ("GET", "/v1/fleets/{name}"),
     ("GET", "/v1/workloads"),
     ("POST", "/v1/workloads"),
     ("GET", "/v1/workloads/{ref}"),
@@ -86,6 +89,7 @@ SERVICE = WORK | {"mode": "service"}
 BODIES: dict[str, Any] = {
     "/v1/workloads": WORK | {"name": "tried"},
     "/v1/workloads/dry-run": WORK,
+    "/v1/nodes/{ref}/variables": {"variables": {"STORE": "1"}},
     "/v1/interpreters": WORK,
     "/v1/deployments": {"app": "shop", "workloads": [WORK | {"name": "tried"}], "dry_run": True},
     "/v1/deployments/images": {"app": "shop", "workloads": [WORK | {"name": "tried"}]},
@@ -199,7 +203,7 @@ PARAMETERS = {
     "after": ("a",), "all": ("true",), "follow": ("false",), "limit": ("1",), "offset": ("0",),
     "parts": ("true",), "port": ("80",), "previous": ("true",), "replica": ("0",), "since": ("1",),
     "size": ("1",), "span": ("hour", "week"), "tail": ("1",), "view": ("brief",), "wait": tuple(Goal),
-    "watch": ("nodes",), "where": ("room==lab",),
+    "watch": ("nodes",), "where": ("room==lab",), "node": ("lab-pi",), "state": ("all",),
 }  # fmt: skip
 
 

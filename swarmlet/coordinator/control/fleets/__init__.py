@@ -1,0 +1,1 @@
+"""Operations on fleets, and the loop that brings each device to what its fleet wants."""

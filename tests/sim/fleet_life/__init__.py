@@ -1,0 +1,1 @@
+"""The life of a fleet, in the world of ``app_life``."""

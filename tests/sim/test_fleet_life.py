@@ -1,0 +1,354 @@
+"""A fleet keeps the promises of ``fleet_life/shops.py`` through any sequence of operations and failures.
+
+For more lives: ``make explore TIMES=100 TESTS=FILE``.
+"""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from tests.sim.fleet_life.operator import Operator
+from tests.sim.fleet_life.shops import FALLBACK_S, BrokenPromiseError, Promise, open_shops
+
+LIVES, STEPS = 6, 8
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    if "number" in metafunc.fixturenames:
+        metafunc.parametrize("number", range(LIVES * (metafunc.config.getoption("--explore") or 1)))
+
+
+def test_a_random_life_breaks_no_promise(seed, number) -> None:
+    dice = random.Random(f"{seed}/{number}")
+    with open_shops(dice.randint(2, 4)) as shops:
+        Operator(shops, dice).live(STEPS)
+
+
+def test_the_checks_notice_a_lost_write() -> None:
+    with open_shops(2) as shops:
+        (shops.list_running("s1")["db"].folders["data"] / "journal").unlink()
+        with pytest.raises(BrokenPromiseError) as broken:
+            shops.check()
+        assert broken.value.promise is Promise.MEMBERS
+
+
+def test_test_devices_come_first_and_a_pinned_one_stays() -> None:
+    with open_shops(4) as shops:
+        first = shops.images["web"]
+        shops.run_well("nodes", "label", "s3", "ring=test")
+        code, output = shops.deploy("", "--canary", "ring==test")
+        assert code == 0
+        assert "kiosk revision 2 runs on 1 test device\nnext: stratoswarm update resume kiosk" in output
+        shops.join("s5")
+        shops.check()
+        assert shops.list_reached(shops.images["web"]) == {"s3"}
+        assert "s2 is pinned to revision 1" in shops.run_well("update", "pin", "kiosk", "--node", "s2")
+        shops.pinned.add("s2")
+        assert "revision 2 runs on 4 of 5 devices" in shops.run_well("update", "resume", "kiosk")
+        shops.check_updated()
+        assert shops.find_image("s2") == first
+        shops.run_well("rollback", "kiosk", "--node", "s1")
+        assert (shops.find_image("s1"), shops.read_status()["devices"]["s1"]["pin"]) == (first, 1)
+        assert (
+            "kiosk has no revision 9"
+            in shops.run("update", "pin", "kiosk", "--node", "s1", "--to", "9").output
+        )
+
+
+def test_a_broken_a_slow_and_an_offline_device_hold_up_no_other() -> None:
+    with open_shops(5) as shops:
+        first, image = shops.images["web"], shops.prepare()
+        shops.world.nodes["s1"].engine.broken.add(image)
+        shops.world.nodes["s2"].engine.download_s = 25
+        shops.switch_off("s3")
+        shops.world.sleep(60)
+        code, output = shops.run("deploy")
+        shops.revisions[image] = 2
+        assert (code, "s1: 2 failed: web: exit code 1" in output) == (1, True), output
+        assert [shops.find_image(name) for name in ("s1", "s2", "s4", "s5")] == [first, image, image, image]
+        assert [one.node for one in shops.programs if one.image == image][1] != "s2"
+        assert "kiosk has failed to update on s1" in shops.run("problems").output
+        shops.world.nodes["s3"].engine.broken.add(image)
+        shops.switch_on("s3")
+        shops.check()
+        assert [shops.find_image(f"s{number}") for number in range(1, 6)] == [
+            first,
+            image,
+            first,
+            image,
+            image,
+        ]
+
+
+def test_a_file_may_allow_failures() -> None:
+    with open_shops(3) as shops:
+        shops.update["max_failures"] = 1
+        shops.world.nodes["s1"].engine.broken.add(shops.prepare())
+        assert "s1: 2 failed" in shops.run_well("deploy")
+
+
+@pytest.mark.parametrize("reboots", [0, 1, 2])
+def test_a_device_whose_update_cuts_its_line_goes_back_by_itself(reboots) -> None:
+    with open_shops(2) as shops:
+        first = shops.images["web"]
+        shops.deploy("cut", "--detach")
+        shops.world.sleep(5)
+        shops.world.leader_away_s = 10_000
+        shops.world.kill_leader()
+        assert shops.find_image("s1").endswith("cut")
+        for _ in range(reboots):
+            shops.switch_off("s1")
+            shops.switch_on("s1")
+            shops.world.sleep(5)
+        shops.world.sleep(FALLBACK_S if reboots < 2 else 5)
+        assert (shops.find_image("s1"), shops.find_image("s1", "db")) == (first, "db:0")
+        assert shops.list_running("s1")["web"].secrets
+
+
+def test_a_device_keeps_the_images_of_two_revisions() -> None:
+    with open_shops(1) as shops:
+        images = [shops.images["web"]]
+        for _ in range(3):
+            shops.deploy()
+            images.append(shops.images["web"])
+        shops.check_updated()
+        assert shops.world.nodes["s1"].engine.images == {"db:0", *images[-2:]}
+
+
+def test_a_device_that_was_away_misses_no_migration() -> None:
+    with open_shops(2) as shops:
+        shops.switch_off("s2")
+        shops.world.sleep(60)
+        for job in ("first", "second"):
+            shops.images = {"web": "", "db": "db:0", job: f"{job}-job:1"}
+            assert shops.deploy().code == 0
+        shops.switch_on("s2")
+        shops.check_updated()
+        for name in ("s1", "s2"):
+            assert shops.list_running(name)["db"].read("data", "done") == ("first-job:1", "second-job:1")
+
+
+def test_a_window_is_in_each_devices_own_time_zone() -> None:
+    with open_shops(2) as shops:
+        hour = shops.world.clock.wall_ms() // 3_600_000
+        shops.update["window"] = f"{(hour - 1) % 24:02}:00-{(hour + 2) % 24:02}:00"
+        shops.run_well("nodes", "label", "s2", "timezone=Etc/GMT+2")
+        code, output = shops.deploy()
+        assert (code, shops.list_reached(image := shops.images["web"])) == (0, {"s1"}), output
+        assert image in shops.world.nodes["s2"].engine.images
+        shops.world.sleep(3600)
+        shops.check_updated()
+
+
+def test_a_device_without_a_value_waits_and_all_others_go_on() -> None:
+    with open_shops(2) as shops:
+        shops.world.join(["s3"], "--label", "role=shop")
+        shops.run_well("nodes", "label", "nas", "role=shop")
+        code, output = shops.deploy()
+        assert code == 0, output
+        assert "s3: blocked: it has no value for the variable STORE" in output
+        assert "kiosk cannot be deployed to nas, s3" in shops.run("problems").output
+        shops.run_well("nodes", "set", "nas", "STORE=1")
+        shops.set_store("s3")
+        shops.settle()
+        assert shops.find_image("s3") == shops.images["web"]
+        assert "did not allow docker" in shops.read_status()["devices"]["nas"]["detail"]
+
+
+def test_what_would_stop_a_device_is_listed_and_needs_consent() -> None:
+    with open_shops(2) as shops:
+        for words in (("nodes", "label", "s1", "role=office"), ("nodes", "label", "s1", "role-")):
+            code, output = shops.run(*words)
+            assert (code, "this would stop kiosk (db, web) on s1" in output) == (2, True), output
+        file = shops.world.folder / "compose.yaml"
+        file.write_text(file.read_text().replace("role==shop", "name==s2"))
+        assert "this would stop kiosk on s1, which no longer matches" in shops.run("deploy").output
+        file.write_text(file.read_text().replace("name==s2", "role==none"))
+        assert "no node matches role==none" in shops.run("deploy", "--prune").output
+        shops.check_updated()
+
+
+def test_a_whole_fleet_restarts_stops_starts_and_is_removed() -> None:
+    with open_shops(2) as shops:
+        before = shops.list_running("s2")
+        shops.run_well("restart", "kiosk/web")
+        assert [shops.list_running("s2")[name] is before[name] for name in ("web", "db")] == [False, True]
+        shops.run_well("stop", "--app", "kiosk")
+        assert not shops.world.list_running()
+        shops.run_well("start", "kiosk")
+        shops.check_updated()
+        assert "the data is kept" in shops.run_well("rm", "kiosk")
+        assert not shops.world.list_running()
+        shops.deploy()
+        shops.check_updated()
+        shops.run_well("rm", "kiosk", "--volumes", "--yes")
+        assert "kiosk" not in shops.run_well("volume", "ls")
+
+
+def test_a_new_secret_of_the_cluster_reaches_the_devices_without_their_own() -> None:
+    with open_shops(2) as shops:
+        shops.set_key("s1")
+        shops.check()
+        before = shops.list_running("s1")
+        (shops.world.folder / "key").write_text("newer")
+        shops.run_well("secret", "set", "key", "--file", "key")
+        shops.settle()
+        assert (shops.list_running("s1"), shops.list_running("s2")["web"].secrets) == (
+            before,
+            {"key": "newer"},
+        )
+        shops.run_well("secret", "rm", "key", "--node", "s1")
+        shops.settle()
+        assert shops.list_running("s1")["web"].secrets == {"key": "newer"}
+
+
+def test_a_daemon_restarts_stops_and_starts_on_one_node() -> None:
+    with open_shops(2, is_deployed=False) as shops:
+        shops.run_well("run", "--global", "--name", "exporter", "--env", "SERVICE=exporter", "exporter:1")
+        other, own = shops.list_running("s2"), shops.list_running("s1")
+        shops.run_well("restart", "exporter", "--node", "s1")
+        assert shops.list_running("s1").keys() == own.keys()
+        assert shops.list_running("s1") != own
+        shops.run_well("stop", "exporter", "--node", "s1")
+        shops.world.sleep(60)
+        assert not shops.list_running("s1")
+        assert "s1: it was stopped there" in shops.run_well("why", "exporter")
+        assert "exporter has no replica on nas" in shops.run("logs", "exporter", "--node", "nas").output
+        shops.run_well("start", "exporter", "--node", "s1")
+        assert (shops.list_running("s1").keys(), shops.list_running("s2")) == (own.keys(), other)
+
+
+# ---- backups
+
+
+def test_devices_are_backed_up_apart_and_one_is_restored() -> None:
+    with open_shops(3) as shops:
+        shops.switch_off("s3")
+        shops.world.sleep(60)
+        code, output = shops.run("backup", "kiosk", "--folder", "backups")
+        assert (code, "2 of 3 devices are backed up; s3 is offline" in output) == (1, True), output
+        sales = shops.list_running("s1")["db"].read("data", "sale")
+        shops.images["migrate"] = "migrate-job:1"
+        shops.deploy()
+        shops.check_updated()
+        assert (
+            "each device of kiosk has its own data"
+            in shops.run("restore", "kiosk", "--folder", "backups").output
+        )
+        words = "restore", "kiosk", "--folder", "backups", "--to", "s1"
+        assert "--replace" in shops.run(*words).output
+        with shops.alone("s1"):
+            assert "kiosk@s1 is restored" in shops.run_well(*words, "--replace")
+        database = shops.list_running("s1")["db"]
+        assert (database.read("data", "sale"), database.read("data", "done")) == (sales, ("migrate-job:1",))
+        assert shops.find_image("s1") == shops.images["web"]
+
+
+def test_a_device_is_backed_up_into_a_file_and_restored_from_it() -> None:
+    with open_shops(2) as shops:
+        sales = shops.list_running("s2")["db"].read("data", "sale")
+        assert "1 of 1 device is backed up" in shops.run_well("backup", "kiosk", "--where", "name==s2")
+        shops.check()
+        (file,) = shops.world.folder.glob("kiosk-s2-*.tar")
+        with shops.alone("s2"):
+            shops.run_well("restore", file.name, "--replace")
+        assert shops.list_running("s2")["db"].read("data", "sale") == sales
+
+
+def test_a_device_that_returns_makes_up_its_scheduled_backup() -> None:
+    with open_shops(2) as shops:
+        shops.top["x-backup"] = {"folder": "backups", "schedule": "*/10 * * * *", "keep": 1}
+        shops.switch_off("s2")
+        shops.world.sleep(60)
+        shops.deploy()
+        shops.world.sleep(700)
+        folder = shops.world.folder / "nas/backups"
+        assert [one.name[:8] for one in folder.glob("*.tar")] == ["kiosk-s1"]
+        assert "backup" not in shops.run("problems").output
+        shops.switch_on("s2")
+        shops.world.sleep(120)
+        assert sorted(one.name[:8] for one in folder.glob("*.tar")) == ["kiosk-s1", "kiosk-s2"]
+
+
+def test_a_device_backs_itself_up_before_a_job_touches_its_data() -> None:
+    with open_shops(1) as shops:
+        folder = shops.world.folder / "s1/agent/before-deploy"
+        shops.deploy()
+        assert not [*folder.glob("*.tar")]
+        for number in (1, 2):
+            shops.check()
+            sales = shops.list_running("s1")["db"].read("data", "sale")
+            shops.images["migrate"] = f"migrate-job:{number}"
+            assert shops.deploy().code == 0
+        assert len([*folder.glob("*.tar")]) == 1
+        shops.check()
+        shops.run_well("restore", "kiosk", "--folder", "before-deploy", "--to", "s1", "--replace")
+        assert shops.list_running("s1")["db"].read("data", "sale") == sales
+        shops.run_well("rm", "kiosk", "--volumes", "--yes")
+        assert not [*folder.glob("*.tar")]
+
+
+def test_a_replacement_inherits_values_pin_and_data() -> None:
+    with open_shops(2) as shops:
+        first, sales = shops.images["web"], shops.list_running("s2")["db"].read("data", "sale")
+        shops.set_key("s2")
+        shops.run_well("update", "pin", "kiosk", "--node", "s2")
+        shops.run_well("backup", "kiosk", "--folder", "backups")
+        shops.deploy()
+        shops.replace("s2")
+        shops.settle()
+        assert not shops.list_running("s2")
+        assert "kiosk/db/data is lost" in shops.read_status()["devices"]["s2"]["detail"]
+        with shops.alone("s2"):
+            shops.run_well("nodes", "recover", "s2", "--yes")
+        running = shops.list_running("s2")
+        assert (running["web"].image, running["db"].read("data", "sale")) == (first, sales)
+        assert (running["web"].env["STORE_ID"], running["web"].secrets["key"]) == (
+            shops.stores["s2"],
+            shops.keys["s2"],
+        )
+
+
+def test_a_replacement_can_begin_without_the_data() -> None:
+    with open_shops(2) as shops:
+        shops.replace("s2")
+        shops.settle()
+        shops.run_well("volume", "rm", "kiosk/db/data", "--node", "s2", "--yes")
+        shops.check_updated()
+
+
+def test_the_removal_of_a_device_lists_the_shared_secrets_that_it_had() -> None:
+    with open_shops(2) as shops:
+        assert "s1 has had these secrets of the cluster: key" in shops.run_well("nodes", "rm", "s1")
+        shops.members.remove("s1")
+        shops.switch_off("s1")
+        shops.check_updated()
+
+
+def test_a_drained_device_stops_and_keeps_its_data() -> None:
+    with open_shops(2) as shops:
+        assert "fleet" in shops.run("migrate", "kiosk", "--to", "s2").output
+        with shops.alone("s1"):
+            shops.run_well("nodes", "drain", "s1")
+        assert not shops.list_running("s1")
+        shops.run_well("nodes", "uncordon", "s1")
+        shops.check_updated()
+
+
+# ---- one command on many devices, and technicians
+
+
+def test_a_command_runs_on_each_device_and_later_on_one_that_is_away() -> None:
+    with open_shops(3) as shops:
+        shops.switch_off("s3")
+        shops.world.sleep(60)
+        output = shops.run_well("run", "--each", "--like", "kiosk/web", "--env", "SERVICE=", "--", "./vacuum")
+        assert "2 succeeded; s3 runs it when it returns" in output
+        shops.switch_on("s3")
+        shops.world.sleep(30)
+        tasks = [one for one in shops.programs if not one.service]
+        assert [(one.node, one.env["STORE_ID"]) for one in tasks[-1:]] == [("s3", shops.stores["s3"])]
+        code, output = shops.run("run", "--each", "--constraint", "role==shop", "check-job:bad")
+        assert (code, "0 succeeded; failed on s1, s2, s3" in output) == (1, True), output
