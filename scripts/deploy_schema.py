@@ -17,6 +17,7 @@ import msgspec
 from swarmlet.manifests import body
 from swarmlet.manifests.deploy_file import workloads
 from swarmlet.manifests.short_forms import RESTARTS
+from swarmlet.model.fleets import FleetSettings
 from swarmlet.model.workload_requests import MOST_WORKLOADS, NOT_IN_FILES, SubmitRequest
 
 Schema = dict[str, Any]
@@ -91,6 +92,9 @@ def text(manual: str) -> str:
             "app": {"type": "string", "description": "the application that the workloads belong to"},
             "together": {"type": "boolean", "description": "whether all workloads run on one node"},
             "backup": top["properties"]["backup"],
+            "logs": top["properties"]["logs"],
+            "fleet": _value(body.limited(FleetSettings), types)
+            | {"description": "runs the whole app on each node that matches"},
             "workloads": {
                 "type": "object",
                 "description": "the workloads, each under its name",

@@ -9,6 +9,7 @@ import random
 
 import pytest
 
+from swarmlet.errors import Exit
 from tests.sim.fleet_life.operator import Operator
 from tests.sim.fleet_life.shops import FALLBACK_S, BrokenPromiseError, Promise, open_shops
 
@@ -352,3 +353,40 @@ def test_a_command_runs_on_each_device_and_later_on_one_that_is_away() -> None:
         assert [(one.node, one.env["STORE_ID"]) for one in tasks[-1:]] == [("s3", shops.stores["s3"])]
         code, output = shops.run("run", "--each", "--constraint", "role==shop", "check-job:bad")
         assert (code, "0 succeeded; failed on s1, s2, s3" in output) == (1, True), output
+
+
+def test_a_technician_sees_and_restarts_only_the_devices_of_their_shop(monkeypatch) -> None:
+    with open_shops(2) as shops:
+        for name in ("s1", "s2"):
+            shops.run_well("nodes", "label", name, f"shop={name}")
+        shops.world.open_api()
+        words = "users", "token", "tech1", "--role", "operator", "--on", "shop=s1", "--access", "--quiet"
+        assert "the secrets key" in shops.run(*words, "--exec").output
+        access, other = shops.run_well(*words).strip(), shops.list_running("s2")
+        with monkeypatch.context() as patch:
+            patch.setenv("STRATOSWARM_ACCESS", access)
+            told = [
+                shops.run_well(*words.split())
+                for words in ("apps", "ps", "update status kiosk --all", "problems")
+            ]
+            assert ("1 device" in told[0], "s1" in told[2], "s2" in "".join(told)) == (True, True, False), (
+                told
+            )
+            before = shops.list_running("s1")
+            for words in ("restart kiosk/web", "stop --app kiosk", "start kiosk"):
+                shops.run_well(*words.split(), "--node", "s1")
+                assert shops.run(*words.split(), "--node", "s2").code == Exit.NOT_FOUND
+            assert shops.list_running("s1").keys() == before.keys()
+            assert shops.list_running("s1")["web"] is not before["web"]
+            shops.set_store("s1")
+            refused = (
+                "restart kiosk/web", "restart --app kiosk", "stop --app kiosk", "stop kiosk/web", "rm kiosk",
+                "deploy", "scale kiosk/web=2", "update pause kiosk", "update pin kiosk --node s1",
+                "nodes set s2 STORE=1", "rollback kiosk", "exec kiosk/web --node s1 -- true",
+                "secret set key --node s1 --file key",
+            )  # fmt: skip
+            for words in refused:
+                code, output = shops.run(*words.split())
+                assert (bool(code), "SWL-799" in output) == (True, False), (words, output)
+        shops.check_updated()
+        assert shops.list_running("s2") == other

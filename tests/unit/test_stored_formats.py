@@ -39,6 +39,7 @@ from swarmlet.coordinator.nodes.history_recorder import HistoryFiles, records
 from swarmlet.coordinator.sealing.environment import whole_spec
 from swarmlet.coordinator.state.service_history import Measured, Saved, ServiceHistory
 from swarmlet.coordinator.store import node_updates, objects, queries, version_history
+from swarmlet.coordinator.store.apply.dispatch import encode_for_log
 from swarmlet.coordinator.store.dismissals import dismissals
 from swarmlet.coordinator.store.pasted_files import pasted
 from swarmlet.coordinator.store.receivers import notices, receivers
@@ -62,6 +63,7 @@ from swarmlet.system.restore_copy import displacement
 from swarmlet.tokens.access import read_token
 from swarmlet.transfer.backup_folder import prune
 from swarmlet.workloads.containers.images.fetched_images import FetchedImages
+from swarmlet.workloads.lifecycle.fallback import Begun
 from swarmlet.workloads.network.table import Table
 from swarmlet.workloads.persistence.journal import Journal
 from swarmlet.workloads.persistence.sealed_secrets import Sealed
@@ -308,6 +310,26 @@ def test_a_database_of_format_23_has_an_app_with_its_source_revisions_and_done_j
     }  # fmt: skip
 
 
+def test_a_database_of_format_24_has_a_fleet_with_its_devices_and_their_values(tmp_path: Path) -> None:
+    found = restored("store-24", tmp_path)
+    (app,), nodes = found.apps, {one.node_uid: one for one in found.nodes}
+    devices = {nodes[one.device.node_uid].name: one.device for one in found.instances if one.device}
+    assert (app.fleet.settings.variables, app.fleet.current.revision) == (("STORE",), 2)
+    assert (devices["s1"].pin.revision, devices["s2"].failures[0].culprit) == (1, "web")
+    assert (devices["s3"].attempt.is_open, len(devices["s3"].exchange.starts)) == (True, 1)
+    assert [(*one.values.variables, *one.values.secrets) for one in found.nodes if one.name == "s1"] == [
+        ("STORE", "key")
+    ]
+    assert sorted(row.fleet_role for row in found.workloads) == ["device"] * 6 + ["pattern"] * 2
+
+
+def test_a_node_keeps_the_way_back_from_a_switch() -> None:
+    (begun,) = msgspec.msgpack.decode(
+        (RELEASED / "switches-1.bin").read_bytes(), type=dict[str, Begun]
+    ).values()
+    assert (begun.is_armed, [one.spec.own_name for one in begun.earlier]) == (True, ["web"])
+
+
 @pytest.mark.parametrize("sample", [f"store-{number}" for number in (3, 4, 6, 7, 9, 10, *range(13, 23))])
 def test_the_apps_of_each_earlier_format_are_adopted_and_no_workload_changes(sample, tmp_path: Path) -> None:
     before = restored(sample, tmp_path)
@@ -511,7 +533,7 @@ def test_a_deployment_with_history_is_read_whole() -> None:
     stored = (RELEASED / "deploy-history-1.bin").read_bytes()
     command = msgspec.msgpack.decode(stored, type=Deploy)
     assert (command.submit[0].history.previous.version, command.adjust[0].lasting) == (1, True)
-    assert msgspec.msgpack.decode(msgspec.msgpack.encode(command)) == msgspec.msgpack.decode(stored)
+    assert encode_for_log(command) == stored
 
 
 def test_a_node_knows_that_it_was_removed_until_it_leaves(tmp_path: Path) -> None:

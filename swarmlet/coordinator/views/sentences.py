@@ -83,7 +83,7 @@ def sentence(user: str, command: AnyCommand, names: Names, versions: Versions) -
         node = command.intent.rpartition(AT_NODE)[2] if command.instance and AT_NODE in command.intent else ""
         return f"{user} {_deployment(command, names, versions).removesuffix('.')}{node and ' on '}{node}."
     tag, fields = str(command.__struct_config__.tag), msgspec.structs.asdict(command)
-    fields |= {"node": names(fields.get("node_uid", "")), "workload": names(fields.get("workload_id", ""))}
+    fields |= {"node": names(fields.get("node_uid") or ""), "workload": names(fields.get("workload_id", ""))}
     words = _OWN[tag](command, names) if tag in _OWN else _WORDS.get(tag, f"did {tag}").format(**fields)
     return f"{user} {words}."
 

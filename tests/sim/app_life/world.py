@@ -21,6 +21,7 @@ from swarmlet import __version__
 from swarmlet.cli import cluster as command_line
 from swarmlet.coordinator import leader, startup
 from swarmlet.coordinator import wiring as wiring_module
+from swarmlet.coordinator.api.https_setup import ApiWish
 from swarmlet.coordinator.apps.registry import Registry
 from swarmlet.coordinator.apps.targets import list_needed
 from swarmlet.coordinator.host.listeners import ListenOptions
@@ -34,8 +35,10 @@ from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.commands import AdmitNode, AnyCommand
 from swarmlet.coordinator.store.results import Snapshot
 from swarmlet.coordinator.wiring import CoordinatorConfig, Wiring
+from swarmlet.model.address import Address
 from swarmlet.model.workload import WorkloadSpec
 from swarmlet.workloads import reconciler
+from tests.fakes.ports import free_port
 from tests.sim.app_life.engine import Program
 from tests.sim.app_life.line import Line
 from tests.sim.app_life.node import Node
@@ -78,6 +81,7 @@ class World:
         self._leader: asyncio.Task | None = None
         self._commands: list[Command] = []
         self._numbers = itertools.count(1)
+        self._api: ApiWish | None = None
         #: Called after each command of the store.
         self.on_command: Callable[[AnyCommand], None] = lambda _command: None
         #: How many more commands the store takes before its coordinator dies; ``None`` for all.
@@ -221,8 +225,8 @@ class World:
     async def _lead(self) -> None:
         """Run a coordinator, and the next one a few seconds after each death."""
         options = ListenOptions("127.0.0.1", 0, asked=False, second=None, advertise=())
-        config = CoordinatorConfig(self.folder / "cluster", options)
         while True:
+            config = CoordinatorConfig(self.folder / "cluster", options, api=self._api)
             self._serving = asyncio.create_task(startup.serve(config, self.clock, asyncio.Event()))
             try:
                 await asyncio.wait([self._serving])
@@ -232,6 +236,12 @@ class World:
             if not self._serving.cancelled():
                 self.faults.found.append(f"the coordinator ended: {self._serving.exception()!r}")
             await asyncio.sleep(self.leader_away_s)
+
+    def open_api(self) -> None:
+        """Start the coordinator again with a port for users who have tokens."""
+        self._api = ApiWish(Address("127.0.0.1", free_port()))
+        self.kill_leader()
+        self.sleep(self.leader_away_s + 10)
 
     def wire(self, *parts: Any) -> Wiring:
         wiring = self._wiring = Wiring(*parts)

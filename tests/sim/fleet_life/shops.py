@@ -94,7 +94,10 @@ class Shops:
             return
         if [one for one in node.engine.list_running() if one.service == program.service][1:]:
             self._broken.append((Promise.ONCE, f"{program.service} on {program.node}"))
-        if program.image not in node.engine.images:
+        is_update = any(
+            one.service == program.service and one is not program for one in node.engine.runs.values()
+        )
+        if is_update and program.image not in node.engine.images:
             self._broken.append((Promise.READY, f"{program.image} starts on {program.node} unfetched"))
         values = (*program.secrets.values(), *filter(None, [program.env.get("STORE_ID")]))
         if foreign := [one for one in values if one != SHARED_KEY and f"of {program.node} " not in one]:

@@ -322,6 +322,7 @@ async def test_nothing_that_is_known_of_nodes_drives_a_terminal(tmp_path, capsys
         "rm",
     }
     idle |= {"backup", "restore", "rollback"}  # as the commands that they stand for
+    idle |= {"update pin", "update unpin"}  # they need a fleet, which has its own tests
     assert done >= set(ASKED) - idle, "each was seen to work, where there was something to do"
 
 

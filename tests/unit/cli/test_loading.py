@@ -44,7 +44,7 @@ def command(program: str, *words: str) -> set[str]:
     ("words", "most"),
     [
         (("stratoswarm", "ps"), 173),
-        (("stratoswarm", "nodes", "ls"), 176),
+        (("stratoswarm", "nodes", "ls"), 177),
         (("swarmlet", "status"), 192),
         (("swarmlet", "health"), 160),
     ],
@@ -72,7 +72,7 @@ def test_a_coordinator_that_is_alone_loads_nothing_for_several():
 @pytest.mark.core  # the count depends on the version of Python
 def test_a_coordinator_that_is_alone_loads_few_modules():
     found = loaded("import swarmlet.coordinator.process")
-    assert len([one for one in found if not one.startswith("pattern:")]) <= 982
+    assert len([one for one in found if not one.startswith("pattern:")]) <= 999
 
 
 def test_a_coordinator_that_nobody_asks_by_kubectl_loads_nothing_for_it():

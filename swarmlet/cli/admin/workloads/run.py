@@ -115,7 +115,7 @@ def _run_each(args: argparse.Namespace, api: Api, request: SubmitRequest, render
     from swarmlet.cli.admin.workloads import run_each  # noqa: PLC0415 - for this option alone
     from swarmlet.client import each  # noqa: PLC0415 - as above
 
-    if args.dry_run or request.mode not in {Mode.SERVICE, Mode.BATCH} or request.replicas != 1:
+    if args.dry_run or request.mode not in {None, Mode.BATCH} or request.replicas != 1:
         detail = (
             "--each runs one task on each node, now: it takes no other mode, count, schedule or --dry-run"
         )

@@ -165,6 +165,17 @@ def decode(payload: bytes) -> AnyCommand:
     return _decoder.decode(payload)
 
 
+def encode_for_log(command: AnyCommand) -> bytes:
+    """Return a command as the log hashes it, which has to be the same on coordinators of two versions.
+
+    A structure that could have more than 15 fields gets a longer header, even if few of them are set.
+    """
+    data = _encoder.encode(command)
+    if isinstance(command, work_commands.Deploy) and (count := int.from_bytes(data[1:3])) < 16:
+        return bytes([0x80 | count]) + data[3:]
+    return data
+
+
 def apply(db: sqlite3.Connection, command: AnyCommand) -> Result:
     """Apply one command inside the caller's savepoint.
 
@@ -237,7 +248,7 @@ def _append(db: sqlite3.Connection, command: AnyCommand) -> int:
         at_ms=command.at_ms,
         actor=command.actor,
         kind=kind_of(command),
-        payload=as_hashed(_encoder.encode(command)),
+        payload=as_hashed(encode_for_log(command)),
         audited=is_audited(command),
     )
     db.execute(

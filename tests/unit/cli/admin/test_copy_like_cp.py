@@ -144,7 +144,7 @@ def replica(
         programs = str(tmp_path)
         for name in ("sh", "tar", "cat", "mkdir", "mv", "rm"):
             (tmp_path / name).symlink_to(busybox)
-    monkeypatch.setattr(replicas, "meant", lambda _admin, name, number: (name, number))
+    monkeypatch.setattr(replicas, "meant", lambda _admin, name, number, _node: (name, number))
     umask = os.umask(0o022)
     yield Replica(request.param, programs, tmp_path)
     os.umask(umask)

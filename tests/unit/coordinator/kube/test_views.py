@@ -77,7 +77,7 @@ async def test_old_pods_say_that_the_image_of_their_update_cannot_be_pulled(tmp_
         cluster = api.far.parts.cluster
         (row,) = cluster.workloads.values()
         rollout = replace(row.rollout, phase=Phase.ROLLING, obstacle=Obstacle.TROUBLE, why=f"pi: {NO_IMAGE}")
-        cluster.workloads[row.workload_id] = replace(row, rollout=rollout)
+        cluster.put_workload(replace(row, rollout=rollout))
         await assert_warns_of_the_image(api, "Running,ErrImagePull")
 
 
