@@ -45,6 +45,7 @@ nav:
       - Add nodes: docs/guides/joining.md
       - Cloud machines: docs/guides/clouds.md
       - Compose: docs/guides/compose.md
+      - Fleets: docs/guides/fleets.md
       - Kubernetes: docs/guides/kubectl.md
       - Programs and scripts: docs/guides/scripts.md
       - Updates and rollbacks: docs/guides/rollouts.md
@@ -79,6 +80,7 @@ nav:
       - Errors: docs/reference/errors.md
       - Scripting: docs/reference/scripting.md
       - Updates of workloads: docs/reference/rollouts.md
+      - Fleets: docs/reference/fleets.md
       - Backups, restores and moves: docs/reference/backups.md
       - Limits: docs/reference/limits.md
       - How upgrades work: docs/reference/upgrades.md

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from swarmlet.client.deploy.plan import Plan
     from swarmlet.client.exceptions import RemoteTracebackError
+    from swarmlet.client.fleet import Fleet
     from swarmlet.client.swarm import Swarm
     from swarmlet.client.workload import Workload
     from swarmlet.errors import (
@@ -25,18 +26,21 @@ if TYPE_CHECKING:
         WorkError,
     )
     from swarmlet.model.deployment_view import DeploymentView
+    from swarmlet.model.fleets import FleetView
     from swarmlet.model.views import EventView, NodeView, WorkloadView
 
 __all__ = [
-    "Code", "DeploymentView", "EventView", "LocalError", "NodeView", "NotFoundError", "Plan",
-    "RefusedError", "RemoteTracebackError", "Swarm", "SwarmletError", "UnreachableError", "UsageError",
-    "WorkError", "Workload", "WorkloadView",
+    "Code", "DeploymentView", "EventView", "Fleet", "FleetView", "LocalError", "NodeView", "NotFoundError",
+    "Plan", "RefusedError", "RemoteTracebackError", "Swarm", "SwarmletError", "UnreachableError",
+    "UsageError", "WorkError", "Workload", "WorkloadView",
 ]  # fmt: skip
 
 #: The module of each public name that is not in ``errors.py``. A command imports only what it needs.
 _MODULES = {
     "DeploymentView": "model.deployment_view",
     "EventView": "model.views",
+    "Fleet": "client.fleet",
+    "FleetView": "model.fleets",
     "NodeView": "model.views",
     "Plan": "client.deploy.plan",
     "RemoteTracebackError": "client.exceptions",

@@ -37,6 +37,10 @@ def _is_environment(value: Any) -> bool:
     return isinstance(value, Mapping) and all(map(_of(str), (*value, *value.values())))
 
 
+def _is_variables(value: Any) -> bool:
+    return isinstance(value, Mapping) and _is_environment({k: v for k, v in value.items() if v is not None})
+
+
 def _is_words(words: tuple[Any, ...]) -> bool:
     return bool(words) and all(map(_of(str), words))
 
@@ -82,6 +86,12 @@ _RULES: Final[dict[str, _Rule]] = {
     **dict.fromkeys(("apps", "clean", "only"), (_one_or_list_of(_of(str), _of(str)), "a list of names")),
     **dict.fromkeys(("replica", "replicas", "tail"), (_of(int), "a whole number")),
     **dict.fromkeys(("backup", "python", "source", "target"), (_is_path, "a path")),
+    **dict.fromkeys(("canary", "where"), (_one_or_list_of(_of(str), _of(str)), "a list of conditions")),
+    **dict.fromkeys(("keep", "revision"), (_of(int), "a whole number")),
+    "previous": (_of(bool, int), "True or False"),
+    "service": (_of(str), "a string"),
+    "env": (_is_environment, "a dict of strings"),
+    "variables": (_is_variables, "a dict of strings, with None for each variable to remove"),
     "command": (_one_or_list_of(_of(str), _of(str, os.PathLike, int, float)), "a string, or a list of words"),
     "environment": (_is_environment, "a dict of strings"),
     "file": (_is_files, "a path, a list of paths, or a dict"),
@@ -146,6 +156,8 @@ def checked(method: Callable[_Parameters, _Result]) -> Callable[_Parameters, _Re
     title = title.replace("Functions.", "Swarm.")
     _self, *parameters = signature.parameters.values()
     own = {one.name: one for one in parameters if one.kind is not one.VAR_KEYWORD}
+    if lacking := own.keys() - _RULES.keys():
+        raise TypeError(f"{title} has parameters without a rule: {sorted(lacking)}")
     known = (*own, *(_OPTIONS if "options" in signature.parameters else ()))
 
     @functools.wraps(method)

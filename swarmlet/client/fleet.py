@@ -38,29 +38,31 @@ class Fleet:
     @checked
     def wait(self, *, timeout: float | None = None) -> FleetView:
         """Return the status once no device is about to change."""
-        return fleets.follow(self._api, self.name, self._reporter, timeout)
+        fleets.follow(self._api, self.name, self._reporter, timeout)
+        return self.status()
 
     @checked
     def pause(self) -> FleetView:
         """Admit no further device to the rollout."""
-        return self._api.fleets.pause(self.name)
+        self._api.fleets.pause(self.name)
+        return self.status()
 
     @checked
     def resume(self, *, wait: bool = True) -> FleetView:
         """Let the rollout reach all devices: after the test devices, a pause or a failure."""
-        view = self._api.fleets.resume(self.name)
-        return self.wait() if wait else view
+        self._api.fleets.resume(self.name)
+        return self.wait() if wait else self.status()
 
     @checked
-    def roll_back(self, *, to: int | None = None, wait: bool = True) -> FleetView:
-        """Undo the last deployment on all devices, or give them the revision ``to``."""
-        self._api.deployments.roll_back(self.name, AppRollbackRequest(revision=to))
-        return self.wait() if wait else self._api.fleets.get(self.name)
+    def roll_back(self, *, revision: int | None = None, wait: bool = True) -> FleetView:
+        """Undo the last deployment on all devices, or give them a ``revision``."""
+        self._api.deployments.roll_back(self.name, AppRollbackRequest(revision=revision))
+        return self.wait() if wait else self.status()
 
     @checked
-    def pin(self, node: str, *, to: int = 0, previous: bool = False) -> DeviceRow | None:
-        """Keep a device at its revision, at its ``previous`` one or at ``to``; return it once it has that."""
-        self._api.fleets.pin(self.name, node, PinRequest(revision=to, is_previous=previous))
+    def pin(self, node: str, *, revision: int = 0, previous: bool = False) -> DeviceRow | None:
+        """Keep a device at its own, its ``previous`` or another ``revision``; return it once it has that."""
+        self._api.fleets.pin(self.name, node, PinRequest(revision=revision, is_previous=previous))
         return fleets.follow_device(self._api, node, self._reporter).fleets.get(self.name)
 
     @checked

@@ -308,6 +308,7 @@ class OneOffRequest(msgspec.Struct, frozen=True, kw_only=True):
         terminal: Whether the command has a terminal instead of pipes.
         no_deps: Whether it starts without waiting for the services that this one depends on.
         detach: Whether it starts without a client, also later if its node is away; its output is then kept.
+        replica: The replica on whose node it runs.
     """
 
     command: Annotated[tuple[Text, ...], limits(max_length=256, flag="-- COMMAND")] = ()
@@ -317,6 +318,7 @@ class OneOffRequest(msgspec.Struct, frozen=True, kw_only=True):
     terminal: bool = False
     no_deps: bool = False
     detach: bool = False
+    replica: Annotated[int, limits(ge=0, le=2 * MOST_REPLICAS)] | None = None
 
     def __repr__(self) -> str:
         """Return no argument and no variable: tracebacks and logs may hold this."""

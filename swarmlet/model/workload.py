@@ -141,6 +141,7 @@ class OneOff(msgspec.Struct, frozen=True, gc=False):
         together: Its place in the network of that application, if that has one.
         terminal: Whether it has a terminal.
         detached: Set if it has no client, and starts as any other task does.
+        node_uid: The node whose volumes it has, if the service has its own on each node.
     """
 
     of: str
@@ -148,6 +149,7 @@ class OneOff(msgspec.Struct, frozen=True, gc=False):
     together: Together | None = None
     terminal: bool = False
     detached: bool | UnsetType = UNSET
+    node_uid: str | UnsetType = UNSET
 
 
 class WorkloadFields(msgspec.Struct, frozen=True, gc=False, kw_only=True):

@@ -177,7 +177,7 @@ class Crowd:
             self._closed(device, str(first), str(second))
         elif kind == _native.EVENT_OPENED and device.phase == "joining":
             self._feed(device, ev.Opened(bytes(second)))  # type: ignore[call-overload]
-        elif kind == _native.EVENT_FRAME:
+        elif kind == _native.EVENT_FRAME and first == _native.KIND_CONTROL:
             self._received(device, m.decode(event[4]))  # type: ignore[arg-type]
         elif kind == _native.EVENT_LEASE and not device.leased_at:
             device.leased_at = time.perf_counter()

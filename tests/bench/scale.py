@@ -44,10 +44,10 @@ def figures(plan: Plan) -> Iterator[Figure]:
                 raise RuntimeError(
                     f"{len(crowd.pending)} of {count} nodes are not in after {_JOIN_DEADLINE_S:g} s"
                 )
-            yield from _measure(_Bench(world, crowd, plan.pick(_MOST_TIMES, _MOST_TIMES, 1)), waiting)
+            yield from _measure(Bench(world, crowd, plan.pick(_MOST_TIMES, _MOST_TIMES, 1)), waiting)
 
 
-def _measure(bench: _Bench, waiting: int) -> Iterator[Figure]:
+def _measure(bench: Bench, waiting: int) -> Iterator[Figure]:
     admin, numbers = bench.admin, itertools.count()
     nodes = len(bench.crowd.devices)
 
@@ -72,7 +72,7 @@ def _submit(admin: Transport, *constraints: str) -> None:
     admin.change(WorkloadView, "POST", "/v1/workloads", wishes)
 
 
-class _Bench:
+class Bench:
     """A gathered cluster, and what its coordinator uses."""
 
     def __init__(self, world: World, crowd: Crowd, most_times: int) -> None:
@@ -82,7 +82,7 @@ class _Bench:
         self._pid = cluster.pid(world)
         self.settle()
 
-    def _used(self) -> float:
+    def used(self) -> float:
         """Return the coordinator's processor seconds without its native thread, which answers heartbeats."""
         return processes.cpu_seconds(self._pid) - processes.thread_seconds(self._pid, "swarmlet-io")
 
@@ -102,11 +102,11 @@ class _Bench:
         waits: list[float] = []
         began = time.perf_counter()
         while len(times) < self._most_times and time.perf_counter() - began < _MOST_S:
-            before, asked = self._used(), time.perf_counter()
+            before, asked = self.used(), time.perf_counter()
             act()
             waits.append(time.perf_counter() - asked)
             self.settle()
-            times.append(self._used() - before)
+            times.append(self.used() - before)
         return Figure(
             f"processor time of {what}",
             statistics.median(times) * 1000,

@@ -5,11 +5,17 @@ For more lives: ``make explore TIMES=100 TESTS=FILE``.
 
 from __future__ import annotations
 
+import json
 import random
+import re
 
 import pytest
 
+from swarmlet.client import NotFoundError, Swarm, WorkError
+from swarmlet.coordinator.state.devices import DeviceView
 from swarmlet.errors import Exit
+from swarmlet.model.requests import OneOffRequest
+from tests.manual import text_of
 from tests.sim.fleet_life.operator import Operator
 from tests.sim.fleet_life.shops import FALLBACK_S, BrokenPromiseError, Promise, open_shops
 
@@ -221,6 +227,66 @@ def test_a_daemon_restarts_stops_and_starts_on_one_node() -> None:
         assert (shops.list_running("s1").keys(), shops.list_running("s2")) == (own.keys(), other)
 
 
+def test_the_event_of_a_device_touches_as_many_records_among_many_as_among_few(monkeypatch) -> None:
+    def count_touched(devices: int) -> tuple[int, int]:
+        looks, commands, make_view = [], [], DeviceView.__init__
+        with open_shops(devices) as shops, monkeypatch.context() as patch:
+            shops.world.sleep(1000)
+            patch.setattr(DeviceView, "__init__", lambda *args: (looks.append(args[2]), make_view(*args))[1])
+            shops.world.on_command = commands.append
+            shops.list_running("s1")["web"].end(1)
+            shops.world.sleep(30)
+            assert len({*looks}) == 1
+            return len(looks), len(commands)
+
+    assert count_touched(2) == count_touched(12)
+
+
+# ---- the library
+
+
+def test_the_program_of_the_manual_steers_a_fleet() -> None:
+    (program,) = (
+        one for one in re.findall(r"(?s)```python\n(.*?)```", text_of("guides/library")) if "fleet" in one
+    )
+    program = program.replace('deploy("kiosk"', 'deploy("."').replace("shop", "s").replace("screen", "web")
+    with open_shops(2) as shops:
+        shops.run_well("nodes", "label", "s1", "ring=test")
+        image, printed = shops.prepare(), []
+        names = {"print": lambda *values: printed.append(values)}
+        shops.world.call(lambda: exec(program, names | {"swarm": Swarm()}))  # noqa: S102 - the manual's text
+        assert printed[0] == ([("s2", 1, "pinned"), ("s1", 2, "running")],)
+        assert (shops.find_image("s1"), shops.list_running("s1")["web"].env["STORE_ID"]) == (image, "114")
+
+
+def test_the_library_does_what_the_commands_do() -> None:
+    def program() -> None:
+        fleet = Swarm().fleet("kiosk")
+        assert fleet.pause().state == "paused"
+        assert fleet.resume().updated == 2
+        assert fleet.pin("s1", previous=True).revision == 1
+        assert fleet.unpin("s1").revision == 2
+        assert [one.revision for one in fleet.roll_back(revision=1).devices] == [1, 1]
+        fleet.stop(node="s1")
+        assert [one.state for one in fleet.status(where=["name==s1"]).devices] == ["stopped"]
+        fleet.start(node="s1")
+        fleet.restart(node="s2")
+        fleet.run_each("web", ["./vacuum"], env={"SERVICE": ""})
+        fleet.back_up(folder="backups")
+        with pytest.raises(NotFoundError):
+            fleet.pin("nowhere")
+        shops.prepare("bad")
+        with pytest.raises(WorkError, match="exit code 1"):
+            Swarm().deploy(".")
+
+    with open_shops(2) as shops:
+        shops.deploy()
+        shops.world.call(program)
+        shops.check()
+        assert sorted(one.node for one in shops.programs if not one.service) == ["s1", "s2"]
+        assert len([*(shops.world.folder / "nas/backups").glob("*.tar")]) == 2
+
+
 # ---- backups
 
 
@@ -301,6 +367,10 @@ def test_a_replacement_inherits_values_pin_and_data() -> None:
         shops.replace("s2")
         shops.settle()
         assert not shops.list_running("s2")
+        assert (
+            "the volume kiosk/db/data is not on s2"
+            in shops.run("run", "--each", "--like", "kiosk/db", "-e", "SERVICE=", "--", "ls").output
+        )
         assert "kiosk/db/data is lost" in shops.read_status()["devices"]["s2"]["detail"]
         with shops.alone("s2"):
             shops.run_well("nodes", "recover", "s2", "--yes")
@@ -353,6 +423,26 @@ def test_a_command_runs_on_each_device_and_later_on_one_that_is_away() -> None:
         assert [(one.node, one.env["STORE_ID"]) for one in tasks[-1:]] == [("s3", shops.stores["s3"])]
         code, output = shops.run("run", "--each", "--constraint", "role==shop", "check-job:bad")
         assert (code, "0 succeeded; failed on s1, s2, s3" in output) == (1, True), output
+
+
+@pytest.mark.parametrize("is_fleet", [True, False])
+def test_a_command_like_a_service_has_the_volume_of_the_node_that_it_names(is_fleet) -> None:
+    with open_shops(2, is_deployed=is_fleet) as shops:
+        if not is_fleet:
+            db = {"image": "db:0", "volumes": ["data:/data"], "deploy": {"mode": "global"}}
+            project = {"name": "kiosk", "services": {"db": db | {"environment": {"SERVICE": "db"}}}}
+            (shops.world.folder / "compose.yaml").write_text(json.dumps(project | {"volumes": {"data": {}}}))
+            shops.run_well("deploy")
+
+        def program() -> None:
+            request = OneOffRequest(command=("./vacuum",), env={"SERVICE": ""}, detach=True)
+            for name in ("s1", "s2"):
+                Swarm().api.workloads.one_off(f"kiosk/db@{name}", request)
+
+        shops.world.call(program)
+        shops.world.sleep(30)
+        tasks = {one.node: one.folders for one in shops.programs if not one.service}
+        assert tasks == {name: shops.list_running(name)["db"].folders for name in ("s1", "s2")}
 
 
 def test_a_technician_sees_and_restarts_only_the_devices_of_their_shop(monkeypatch) -> None:

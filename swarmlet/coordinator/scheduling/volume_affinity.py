@@ -23,6 +23,12 @@ from swarmlet.model.volumes import owners
 
 def home_of(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> NodeRecord | None:
     """Return the node that has the volumes of a replica; ``None`` when the replica may start anywhere."""
+    if workload.spec.one_off and workload.spec.one_off.node_uid:
+        return _member(cluster, workload.spec.one_off.node_uid)
+    return _find_last_home(cluster, workload, replica)
+
+
+def _find_last_home(cluster: ClusterState, workload: WorkloadRecord, replica: int) -> NodeRecord | None:
     moved = workload.rollout.moved.get(replica)
     is_tied = _is_tied(cluster, workload, replica)
     # Each device of a fleet has volumes of its own.

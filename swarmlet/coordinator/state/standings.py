@@ -39,6 +39,8 @@ class Tally:
         self.standings: dict[str, Standing] = {}
         self.by_state = defaultdict[DeviceState, dict[str, None]](dict)
         self.marks, self.serving, self.revisions = Counter[Mark](), Counter[str](), Counter[int]()
+        #: The devices that work with the newest revision, by which one that was when they were looked at.
+        self.updated = Counter[int]()
         #: The nodes whose standings may be outdated, in the order in which they are looked at.
         self.unseen: dict[str, None] = {}
         #: Whether the verdict on the rollout is being stored.
@@ -66,6 +68,7 @@ class Tally:
         self.marks.update(dict.fromkeys(standing.marks, step))
         self.serving.update(dict.fromkeys(standing.serving, step))
         self.revisions[standing.revision] += step
+        self.updated[standing.revision] += step * (Mark.UPDATED in standing.marks)
 
 
 class Standings:

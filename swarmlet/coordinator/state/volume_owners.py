@@ -10,7 +10,7 @@ from swarmlet.coordinator.state.instances import list_users
 from swarmlet.coordinator.state.names import find_owner, is_over, list_newest_first, shown_name
 from swarmlet.coordinator.state.volume_locations import volumes_of
 from swarmlet.errors import Code, error
-from swarmlet.model.fleets import at_node
+from swarmlet.model.fleets import AT_NODE, at_node
 from swarmlet.model.records import NodeRecord
 from swarmlet.model.volumes import Key
 from swarmlet.model.workload import WorkloadSpec
@@ -30,7 +30,7 @@ def name_user(cluster: ClusterState, key: Key) -> str:
 
 def name_volume(cluster: ClusterState, key: Key) -> str:
     """Return the name by which commands find a volume, such as ``db/data`` or ``shop/db/data``."""
-    return f"{name_user(cluster, key)}/{key[2]}"
+    return f"{name_user(cluster, key).partition(AT_NODE)[0]}/{key[2]}"  # a device is named by  --node
 
 
 def refuse_name_of_app(cluster: ClusterState, spec: WorkloadSpec) -> None:

@@ -72,7 +72,7 @@ def show_fleet(cluster: ClusterState, app: App, fleet: Fleet, wanted: Wanted) ->
         reverted=rollout.reverted,
         is_busy=cluster.whole.standings.is_busy(app.app_id),
         total=len(tally.standings),
-        updated=tally.marks[Mark.UPDATED],
+        updated=tally.updated[rollout.target.revision],
         failed=len(tally.by_state[DeviceState.FAILED]) or failed,
         is_tolerated=bool(policy.max_failures) and policy.allows(failed, failed + tally.marks[Mark.PASSED]),
         states={state: len(tally.by_state[state]) for state in DeviceState if tally.by_state[state]},

@@ -83,6 +83,7 @@ SCENES = {
     "guides/backups": Scene("garden nas", engines="garden nas", prepare=lose_garden),
     "guides/compose": Scene(engines="garden"),
     "guides/devices": Scene("nas", engines="nas"),
+    "guides/fleets": Scene("shop1 shop2 nas", engines="shop1 shop2"),
     "guides/images": Scene(engines="desk garden"),
     "guides/joining": Scene(""),
     "guides/kubectl": Scene(engines="garden", prepare=provide_kubectl),

@@ -88,7 +88,8 @@ def printed(program: str, swarm: Swarm, until: object = None) -> list[object]:
 def test_the_programs_of_the_manual_do_what_it_says(
     swarm: Swarm, world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    script, task, deployment, workload, events, errors = programs("docs/guides/library.md")
+    # tests/sim/test_fleet_life.py runs the one about fleets.
+    script, task, deployment, _, workload, events, errors = programs("docs/guides/library.md")
     (tmp_path / "index").mkdir()
     make_wheel(tmp_path / "index", "toolz", "py3-none-any", version="1.2.0")
     monkeypatch.setenv("PIP_CONFIG_FILE", os.devnull)
@@ -274,9 +275,9 @@ def test_logs_and_a_wait_go_on_when_the_coordinator_restarts(swarm: Swarm, world
 def test_the_public_names_are_those_of_the_manual() -> None:
     page = (ROOT / "docs/guides/library.md").read_text()
     assert sorted(client.__all__) == [
-        "Code", "DeploymentView", "EventView", "LocalError", "NodeView", "NotFoundError", "Plan",
-        "RefusedError", "RemoteTracebackError", "Swarm", "SwarmletError", "UnreachableError", "UsageError",
-        "WorkError", "Workload", "WorkloadView",
+        "Code", "DeploymentView", "EventView", "Fleet", "FleetView", "LocalError", "NodeView",
+        "NotFoundError", "Plan", "RefusedError", "RemoteTracebackError", "Swarm", "SwarmletError",
+        "UnreachableError", "UsageError", "WorkError", "Workload", "WorkloadView",
     ]  # fmt: skip
     assert [name for name in client.__all__ if getattr(client, name).__name__ not in page] == []
 

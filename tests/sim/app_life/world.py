@@ -159,7 +159,14 @@ class World:
 
     def begin(self, *words: str) -> Command:
         """Start ``stratoswarm`` with these words."""
-        command = Command(self.loop, self.clock, functools.partial(command_line.main, words))
+        return self._start(functools.partial(command_line.main, words))
+
+    def call(self, program: Callable[[], object]) -> None:
+        """Run a user's Python program to its end."""
+        assert self.finish(self._start(program)) is not None, "the program hangs"
+
+    def _start(self, work: Callable[[], Any]) -> Command:
+        command = Command(self.loop, self.clock, work)
         self._commands.append(command)
         command.start()
         return command

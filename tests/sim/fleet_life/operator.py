@@ -141,6 +141,14 @@ class Operator:
                 shops.relabel(name)
                 shops.stopped.discard(name)
 
+    def do_replace(self) -> None:
+        shops = self._shops
+        if name := self._pick(one for one in shops.list_working() if shops.find_image(one, "db")):
+            with shops.alone(name):
+                shops.replace(name)
+                shops.settle()
+                shops.run_well("volume", "rm", "kiosk/db/data", "--node", name, "--yes")
+
     def do_cut_power_or_boot(self) -> None:
         node = self._shops.world.nodes[name := self._pick()]
         (self._shops.switch_off if node.is_on else self._shops.switch_on)(name)

@@ -23,6 +23,7 @@ from swarmlet.coordinator.scheduling.colocation import best_place, current_seat,
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.dependencies import Dependencies
 from swarmlet.coordinator.state.devices import DeviceView
+from swarmlet.coordinator.state.lost_volumes import error_of, loss_on
 from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.errors import invalid_request
 from swarmlet.model.assignment_size import fits
@@ -47,7 +48,7 @@ from swarmlet.model.workload import (
 _SINGLE_RUN: Final = {
     "mode": Mode.BATCH, "replicas": 1, "restart": RestartPolicy.NEVER, "retries": 0, "parallel": None,
     "deadline_s": None, "schedule": None, "on_partition": OnPartition.KEEP, "update": UpdatePolicy(),
-    "port": None, "ports": (), "health": None, "logs": None, "backup": UNSET, "before": UNSET, "pull": UNSET,
+    "port": None, "ports": (), "health": None, "backup": UNSET, "before": UNSET, "pull": UNSET,
     "app": "", "service": UNSET, "together": UNSET, "outputs": UNSET, "outputs_keep_s": UNSET,
     "pod": UNSET, "domains": UNSET, "proxy": UNSET,
 }  # fmt: skip
@@ -65,18 +66,31 @@ async def submit(context: Context, ref: str, request: OneOffRequest) -> Workload
         raise invalid_request(f"{name} is not a container service", f"stratoswarm exec {name} -- COMMAND")
     if hold := cluster.whole.holds.get(row.workload_id):
         raise invalid_request(f"{name} is busy: {hold}", "try again when that has finished")
+    node_uid = _find_named_node(cluster, row, request.replica)
+    has_own_volumes = bool(node_uid) and (row.is_on_device or row.spec.mode is Mode.DAEMON)
+    # The task would make an empty volume, which the service would then take for its own.
+    if has_own_volumes and (loss := loss_on(cluster, row, 0, node_uid)):
+        raise error_of(cluster, loss)
     (service,) = await permitted(context, [cluster.whole_spec(row.workload_id)], is_repeated=True)
+    one_off = OneOff(
+        service.name,
+        service.app,
+        _place(cluster, row, request),
+        request.terminal and not request.detach,
+        request.detach or UNSET,
+        node_uid if has_own_volumes else UNSET,
+    )
+    constraints = (f"id=={node_uid}",) if node_uid else _node_constraint(cluster, row)
     spec = replace(
         _as_asked(await with_secrets(context.reader, service), request),
         **_SINGLE_RUN,
         name=f"{service.own_name[:50]}-run-{workload_id[:6]}",
-        constraints=(*service.constraints, *_node_constraint(cluster, row)),
+        constraints=(*service.constraints, *constraints),
         resources=Resources(gpus=service.resources.gpus),  # the service has taken the room of its limits
         pulled=service.pulled and replace(service.pulled, every="", since_ms=0),
-        one_off=OneOff(service.name, service.app, _place(cluster, row, request), request.terminal),
+        one_off=one_off,
+        logs=KEPT_OF_EACH if request.detach else None,
     )
-    if request.detach and spec.one_off:
-        spec = replace(spec, one_off=replace(spec.one_off, terminal=False, detached=True), logs=KEPT_OF_EACH)
     spec = kept_within(context.access.scope, spec) if context.access.scope else spec
     if not fits(Assignment(workload_id * 2, workload_id, 0, 1, for_node(spec))):
         raise invalid_request(
@@ -114,10 +128,19 @@ def _place(cluster: ClusterState, row: WorkloadRecord, request: OneOffRequest) -
     return Together(after=after, network_of=together.network_of or together.sidecar_of)
 
 
+def _find_named_node(cluster: ClusterState, row: WorkloadRecord, replica: int | None) -> str:
+    """Return the uid of the device or of the replica's node that a request names, if it names one."""
+    if isinstance(cluster, DeviceView):
+        return cluster.device.node_uid
+    if replica is None:
+        return ""
+    if record := cluster.latest(row.workload_id).get(replica):
+        return record.node_uid
+    raise invalid_request(f"{row.spec.full_name} has no replica {replica}", "stratoswarm ps")
+
+
 def _node_constraint(cluster: ClusterState, row: WorkloadRecord) -> tuple[str, ...]:
     """Return the constraint for the node that has the application of a service, or would get it."""
-    if isinstance(cluster, DeviceView):
-        return (f"id=={cluster.device.node_uid}",)
     if not row.spec.together:
         return ()
     members = members_of(cluster, row.instance) or [row]
