@@ -77,7 +77,7 @@ class LogCollector:
         try:
             while True:
                 self._start_readers()
-                for workload_id in list(self._outputs):
+                for workload_id in [key for key, book in self._outputs.items() if book.waiting]:
                     await self.settle(workload_id)
                 await asyncio.sleep(EVERY_S)
         finally:

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from swarmlet.coordinator.state.history import HOUR
 from swarmlet.model.deployment_view import DeploymentView
 from swarmlet.model.fleets import FleetSettings, FleetUpdate, FleetView
 from swarmlet.model.requests import DeployRequest
@@ -89,6 +90,7 @@ def _measure(plan: Plan, count: int) -> _Costs:
         with contextlib.closing(devices) as crowd:
             crowd.join(crowd.make(count), at_once=500, deadline_s=_DEADLINE_S)
             bench, pid = Bench(world, crowd, plan.pick(7, 7, 1)), cluster.pid(world)
+            crowd.hold(plan.pick(HOUR[0] + 2, HOUR[0] + 2, 0))  # each node gets its graphs, fleet or not
             before = processes.resident(pid)
             _roll_out(bench, "1", 0)
             rollout_s, rounds = _roll_out(bench, "2", plan.pick(10, 10, 0) * (count > _FEW))
