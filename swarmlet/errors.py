@@ -740,6 +740,31 @@ class Code:
         " mount {source} at {new} to keep that data, or a new volume to start empty",
         "the running version keeps its data", "change the mount in the file, and deploy the new image again",
     )
+    ROOT_NOT_ALLOWED: Final = _entry(
+        "SWL-670", RefusedError, Exit.REFUSED,
+        "the owner of the node {node} has not allowed root access to it",
+        NOTHING, "to allow it, the owner runs  sudo swarmlet privileged on  on {node}",
+    )
+    ROOT_UNAVAILABLE: Final = _entry(
+        "SWL-671", WorkError, Exit.FAILED,
+        "the node {node} cannot open a root shell or reboot: {detail}",
+        NOTHING, "{hint}",
+    )
+    SHELL_CUT_OFF: Final = _entry(
+        "SWL-672", WorkError, Exit.UNREACHABLE,
+        "the shell on {node} was interrupted: the connection was lost, or the node's owner has withdrawn root access",
+        "changes that were made in the shell are not undone", "stratoswarm nodes inspect {node}",
+    )
+    REBOOT_FAILED: Final = _entry(
+        "SWL-673", WorkError, Exit.FAILED,
+        "the node {node} failed to reboot: {detail}",
+        "the node keeps running", "to look for the cause:  stratoswarm nodes shell {node}",
+    )
+    NOT_BACK: Final = _entry(
+        "SWL-674", WorkError, Exit.TIMED_OUT,
+        "the node {node} is not back {seconds} s after its reboot began: {detail}",
+        "the node may still come back", "stratoswarm nodes inspect {node}",
+    )
     UPDATE_FAILED: Final = _entry(
         "SWL-515", WorkError, Exit.FAILED,
         "{subject} failed: {reason}",

@@ -258,6 +258,12 @@ class Agent:
             f"this device is already {memory.name} of the cluster {memory.settings.cluster_name};"
             " no token is needed or used; to join another cluster, first run: swarmlet leave"
         )
+        # Each restart of a container repeats the option, which must not undo  swarmlet privileged off.
+        if self._options.allows_root and not device.engine.report.privileged:
+            self._steps.warn(
+                "--privileged applies only when a device joins; to allow root access now, run"
+                "  swarmlet privileged on"
+            )
 
     async def _join(self, device: Device, dialer: Dialer, token: _native.Token | None) -> Credentials | None:
         # A member never joins again, so most starts save this megabyte.
@@ -274,7 +280,15 @@ class Agent:
         newcomer = Newcomer(device, dialer, self._vault, token, self._options.timeout_s, paired, is_checked)
         credentials = await self._or_stopped(become_member(newcomer, self._steps))
         self._joined = credentials is not None
+        if credentials is not None and self._options.allows_root:
+            await asyncio.to_thread(self._allow_root, credentials, device)
         return credentials
+
+    def _allow_root(self, credentials: Credentials, device: Device) -> None:
+        # A coordinator can make an ephemeral node join anew, which must not undo  swarmlet privileged off.
+        if not (credentials.memory.is_ephemeral and sharing.is_stored(self._config.data_dir)):
+            sharing.allow_root(self._config.data_dir)
+            device.engine.allow(privileged=True)
 
     def _no_token(self) -> int:
         if self._signals.stopped.is_set():

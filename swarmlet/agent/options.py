@@ -49,6 +49,7 @@ class Options(NamedTuple):
             for a service that takes over.
         last_line: What to say last, once the agent is ready.
         offered: An ephemeral token that was given, with which even a member may have to join anew.
+        allows_root: Whether a device that joins now gives the cluster's administrators root access.
     """
 
     once: bool = False
@@ -61,3 +62,4 @@ class Options(NamedTuple):
     given: tuple[tuple[str, str], ...] = ()
     last_line: str = ""
     offered: Token | None = None
+    allows_root: bool = False

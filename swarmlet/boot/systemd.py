@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 from typing import Final
 
-from swarmlet.boot import account, units
+from swarmlet.boot import account, root_helper, units
 from swarmlet.boot.changes import Changes, remove, remove_if_empty
 from swarmlet.boot.manager import Manager, attempt, check_writable, complaint, run
 from swarmlet.boot.optional_files import text_of
@@ -108,6 +108,7 @@ class Systemd(Manager):
         changes.write(self.file, units.system_unit(service, selinux=_SELINUX.exists()))
         if self.program != AGENT:
             return
+        root_helper.follow_program(text_of(self.file), changes)
         drop_in, containers = Path(units.DROP_IN_FILE), service.needs.containers
         is_ours = units.is_containers_unit(text_of(drop_in))
         if containers or (containers is None and is_ours):
@@ -118,7 +119,9 @@ class Systemd(Manager):
             account.add(changes)
 
     def uninstall(self) -> None:
-        """Disable and remove the unit, with its additions."""
+        """Disable and remove the unit, with its additions and the agent's root helper."""
+        if self.program == AGENT and self.home is None:
+            root_helper.uninstall()
         self._systemctl("disable", self._unit)
         remove(self.file.with_name(f"{self._unit}.d"))
         remove(self.file)

@@ -455,6 +455,10 @@ def _nodes(commands: argparse._SubParsersAction[Parser]) -> None:
     )
     _admin(group, "approve", "admin.pairing.add_approve", "approve a waiting device by its pairing code")
     _admin(group, "deny", "admin.pairing.add_deny", "deny a device that is waiting for your approval")
+    _admin(
+        group, "shell", "admin.node_root.add_shell", "open a root shell on a node's host, or run a command"
+    )
+    _admin(group, "reboot", "admin.node_root.add_reboot", "reboot a node's host, and wait until it is back")
     _admin(group, "rtt", "admin.nodes.add_rtt", "show the round-trip time between two nodes")
     _admin(group, "rm", "admin.nodes.add_rm", "remove nodes and revoke their certificates")
     _admin(

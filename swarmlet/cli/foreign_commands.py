@@ -54,9 +54,12 @@ CLUSTER: Final = {
 NODES: Final = {
     "add": f"on the device run  swarmlet join --token TOKEN;  to create a token:  {_TOKEN}",
     "delete": "stratoswarm nodes rm NODE",
+    "exec": "stratoswarm nodes shell NODE -- COMMAND",
     "list": "stratoswarm nodes ls",
     "remove": "stratoswarm nodes rm NODE",
+    "restart": "stratoswarm nodes reboot NODE",
     "show": "stratoswarm nodes inspect NODE",
+    "ssh": "stratoswarm nodes shell NODE",
 }
 INNER_CLUSTER: Final = {
     "create": "stratoswarm up",

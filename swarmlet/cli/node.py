@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import sys
 from collections.abc import Sequence
 from functools import partial
@@ -14,6 +15,9 @@ from swarmlet.cli.arguments import hide_tokens
 from swarmlet.cli.main import guarded, renderer
 from swarmlet.cli.parser import Parser, add_completion, add_group, loaded, parse
 from swarmlet.errors import Code, SwarmletError, usage_error
+
+#: ``model/root_messages.py: AS_HELPER``, which no other command needs to load.
+_AS_ROOT_HELPER = "--as-root-helper"
 
 
 def main(argv: Sequence[str] | None = None) -> int:
@@ -28,6 +32,10 @@ def _run(words: list[str]) -> int:
         from swarmlet.system.portable import needs_linux  # noqa: PLC0415 - an agent does without
 
         raise needs_linux("swarmlet")
+    if len(words) == 2 and words[0] == _AS_ROOT_HELPER:
+        from swarmlet.agent.root.helper import run_helper  # noqa: PLC0415 - for this alone
+
+        return run_helper(words[1], lambda line: os.write(2, f"{line}\n".encode()))
     args, rest = parse(build(), words)
     if rest:
         raise usage_error(f"this command accepts no arguments after  -- : {rest[0]}", "swarmlet --help")
@@ -67,7 +75,12 @@ def build() -> Parser:
     _command(commands, "leave", "agent.add_leave", "leave the cluster permanently")
     _command(commands, "share", "sharing.add_share", "share host folders with apps, or list the host folders")
     _command(commands, "unshare", "sharing.add_unshare", "stop sharing host folders; their files are kept")
-    _command(commands, "privileged", "sharing.add_privileged", "allow or forbid privileged apps on this node")
+    _command(
+        commands,
+        "privileged",
+        "sharing.add_privileged",
+        "allow or forbid root access for the cluster's administrators",
+    )
     _command(commands, "status", "status.add_status", "show this node's connection to its cluster")
     _command(commands, "health", "status.add_health", "show the health of this node's agent")
     _command(

@@ -41,6 +41,7 @@ OUTSIDE = frozenset(
     {
         "NO_COLOR",
         "TERM",
+        "LANG",
         "COLUMNS",
         "NOTIFY_SOCKET",
         "WATCHDOG_USEC",

@@ -265,10 +265,12 @@ SETTINGS: tuple[Setting, ...] = (
     ),
     Setting(
         "privileged", parse.truth(), None,
-        "whether administrators of the cluster may run privileged containers on this node",
-        "a privileged container can do anything on this device."
-        " `swarmlet privileged on` has the same effect as true, unless this setting is false."
-        " Only the node's owner can allow privileged containers: a join token or a cluster command cannot",
+        "whether administrators of the cluster may have root access to this node",
+        "with true, they can run privileged containers, which can do anything on this device, and use"
+        " `stratoswarm nodes shell` and `nodes reboot`."
+        " `swarmlet privileged on` has the same effect, unless this setting is false; only that command"
+        " installs the root helper, which a systemd service needs for shells and reboots."
+        " Only the node's owner can allow root access: a join token or a cluster command cannot",
         default_shown="as set with `swarmlet privileged`; otherwise false",
     ),
     Setting(

@@ -24,7 +24,7 @@ _TRIES, _PAUSE_S = 500, 0.02
 
 
 class Sharing(msgspec.Struct, frozen=True):
-    """The shared folders of a node, and whether it runs privileged containers."""
+    """The shared folders of a node, and whether the cluster's administrators may have root on it."""
 
     folders: tuple[ListedFolder, ...] = ()
     privileged: bool = False
@@ -37,6 +37,11 @@ def stored(data_dir: str) -> Sharing:
             return msgspec.json.decode(file.read(), type=Sharing)
     except (OSError, ValueError, msgspec.MsgspecError):
         return Sharing()
+
+
+def is_stored(data_dir: str) -> bool:
+    """Return whether a command has ever stored anything."""
+    return os.access(f"{data_dir}/{FILE}", os.F_OK)
 
 
 def in_effect(config: Config) -> Sharing:
@@ -61,6 +66,16 @@ def changing(data_dir: str) -> Iterator[Sharing]:
                     break
                 time.sleep(_PAUSE_S)
         yield stored(data_dir)
+
+
+def allow_root(data_dir: str) -> None:
+    """Store the owner's consent to root access.
+
+    Raises:
+        OSError: The data directory cannot be written.
+    """
+    with changing(data_dir) as kept:
+        store(data_dir, Sharing(kept.folders, privileged=True))
 
 
 def store(data_dir: str, sharing: Sharing) -> None:

@@ -150,6 +150,25 @@ class UpdateTarget(StreamTarget, frozen=True, tag="update"):
     trial_s: int = TRIAL_S
 
 
+class ShellTarget(StreamTarget, frozen=True, tag="shell"):
+    """A command as root on the node's host; the bytes are as in ``model/exec_frames.py``.
+
+    Args:
+        command: The program and its arguments; none starts root's login shell.
+        terminal: Rows and columns of the command's terminal; without them the command has pipes.
+    """
+
+    command: tuple[str, ...] = ()
+    terminal: tuple[int, int] | None = None
+
+
+class RebootTarget(StreamTarget, frozen=True, tag="reboot"):
+    """A reboot of the node's host, which begins a second after the stream has opened.
+
+    The answer has the errors and the exit code of the system's command, as in ``model/exec_frames.py``.
+    """
+
+
 # ---- copies of volumes (ADR 39)
 
 
@@ -413,5 +432,7 @@ NodeTarget = UsageTarget | VolumesTarget | ImageTarget | TransferTarget | Output
 ConnectionTarget = PortTarget | CallerTarget
 #: Targets that the workloads of a node serve.
 WorkTarget = ReplicaTarget | NodeTarget | ContentTarget | CallerTarget
+#: Targets on the node's host, which need its owner's consent to root access.
+RootTarget = ShellTarget | RebootTarget
 #: Every kind of target.
-AnyTarget = WorkTarget | MetricsTarget | UpdateTarget
+AnyTarget = WorkTarget | MetricsTarget | UpdateTarget | RootTarget

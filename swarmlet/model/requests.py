@@ -342,6 +342,25 @@ class ExecRequest(msgspec.Struct, frozen=True, kw_only=True):
     replica: Annotated[int, limits(ge=0, le=2 * MOST_REPLICAS, flag="--replica")] | None = None
 
 
+class ShellRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """``POST /v1/nodes/{ref}/shell``: run ``command`` as root on a node's host, by default a login shell.
+
+    ``terminal`` has the rows and columns of the command's terminal; without it the command has pipes.
+    """
+
+    command: Annotated[tuple[Text, ...], limits(max_length=1024, flag="-- COMMAND")] = ()
+    terminal: TerminalSize | None = None
+
+
+class RebootRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """``POST /v1/nodes/{ref}/reboot``: reboot a node's host.
+
+    With ``boot_id``, nothing happens if the node has another one by now, so a repeated request is harmless.
+    """
+
+    boot_id: Text | None = None
+
+
 class FilesRequest(msgspec.Struct, frozen=True, kw_only=True):
     """``POST /v1/workloads/{ref}/files``: copy files to ``path`` inside a replica, or from there."""
 

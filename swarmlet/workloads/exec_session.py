@@ -38,7 +38,7 @@ async def joined(
     near.setblocking(False)  # noqa: FBT003 - the parameter has no name
     with near, far:
         server_task = asyncio.ensure_future(
-            _serve(near, exec_session, name, partial(_is_over, run, is_ending))
+            serve_parts(near, exec_session, name, partial(_is_over, run, is_ending))
         )
         try:
 
@@ -52,10 +52,16 @@ async def joined(
             await exec_session.close()
 
 
-async def _serve(
-    near: socket.socket, exec_session: ExecSession, name: str, is_over: Callable[[], Awaitable[bool]]
+async def serve_parts(
+    near: socket.socket,
+    exec_session: ExecSession,
+    name: str = "",
+    is_over: Callable[[], Awaitable[bool]] | None = None,
 ) -> int | None:
-    """Send the output of a command until it ends; return its exit code."""
+    """Exchange parts with a command over a socket until the command ends; return its exit code.
+
+    For a command in a replica, ``name`` is its workload, and ``is_over`` says whether the replica has ended.
+    """
     loop = asyncio.get_running_loop()
     sending = asyncio.Lock()
 
@@ -72,7 +78,7 @@ async def _serve(
     with contextlib.suppress(OSError):
         try:
             outcome = await exec_session.stream_output(send_output)
-            if outcome.detail or (outcome.signal is not None and await is_over()):
+            if outcome.detail or (outcome.signal is not None and is_over and await is_over()):
                 detail = outcome.detail or "the replica exited"
                 raise error(Code.EXEC_CUT_OFF, workload=name, detail=detail)
             code = shell_code(outcome)

@@ -41,7 +41,7 @@ from swarmlet.link.messages import (
 )
 from swarmlet.link.metadata_block import can_bar
 from swarmlet.link.stream_descriptors import StreamDescriptors
-from swarmlet.link.stream_targets import UpdateTarget
+from swarmlet.link.stream_targets import RootTarget, UpdateTarget
 from swarmlet.mesh.gossip import Gossiping
 from swarmlet.model import agent_facts, low_data
 from swarmlet.model.cloud import Cloud
@@ -314,6 +314,12 @@ class Node:
                 detail="the node is leaving the cluster",
             )
         return self.updater.serve(target)
+
+    def serve_root(self, target: RootTarget) -> AbstractAsyncContextManager[StreamDescriptors]:
+        """Open a root shell on the host or reboot it, if its owner allows that."""
+        from swarmlet.agent.root.access import open_root  # noqa: PLC0415 - most agents never need it
+
+        return open_root(self._dialer.config, self.credentials.memory.name, target)
 
     async def request_renewal(self) -> bytes:
         """Create a new key (C4) and return its request."""

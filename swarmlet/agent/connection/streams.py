@@ -25,7 +25,7 @@ from swarmlet.link.fixed_text import memory_source
 from swarmlet.link.messages import encode
 from swarmlet.link.stream_descriptors import Reuse, StreamDescriptors
 from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpen, StreamOpened
-from swarmlet.link.stream_targets import AnyTarget, ConnectionTarget, MetricsTarget, UpdateTarget
+from swarmlet.link.stream_targets import AnyTarget, ConnectionTarget, MetricsTarget, RootTarget, UpdateTarget
 from swarmlet.workloads.supervisor import Supervisor
 
 logger = logging.getLogger(__name__)
@@ -182,6 +182,8 @@ class Streams:
             return memory_source(self._node.metrics())
         if isinstance(target, UpdateTarget):
             return self._node.serve_update(target)
+        if isinstance(target, RootTarget):
+            return self._node.serve_root(target)
         return self._workloads.join(target)
 
     async def _send_chunk(self, number: int, chunk: bytes) -> None:

@@ -30,6 +30,11 @@ _NO_AGENTS = (
     "put the agent programs (swarmlet-PROCESSOR and their .sig files, from a release or from  make "
     "programs) in STRATOSWARM_AGENTS_DIR"
 )
+_PRIVILEGED = " --privileged"
+_GIVES_ROOT = (
+    "the device gives this cluster's administrators root access; its owner can undo that with"
+    "  swarmlet privileged off"
+)
 _LOW_DATA = f"{low_data.LABEL}=true"
 _TOKENS = listing.ItemKind(
     lambda api: api.tokens.page,
@@ -118,6 +123,12 @@ def add_create(parser: Parser) -> None:
         metavar="PATH",
         help="the boot partition of a card from Raspberry Pi Imager: its device joins at the first boot",
     )
+    parser.add_argument(
+        "--privileged",
+        action="store_true",
+        help="add  --privileged  to the join command, so that whoever runs it gives administrators root"
+        " access to the device; the token itself grants nothing",
+    )
     parser.add_argument("--force", action="store_true", help="allow --expires of more than 7 days")
     parser.add_argument("--qr", action="store_true", help="also print the token as a QR code on stderr")
     add_output(parser, ("table", "json", *join_command.LINES, *recipes.RECIPES))
@@ -160,29 +171,39 @@ def create(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     if args.card is not None:
         return _prepare_card(args, api, render)
     minted, token = mint(api, _request(args))
+    options = _PRIVILEGED * args.privileged
     if args.output == "json":
         import json  # noqa: PLC0415 - only for -o json
 
-        render.lines(json.dumps(_as_json(minted, token), indent=2))
+        render.lines(json.dumps(_as_json(minted, token, options), indent=2))
     elif args.output in join_command.LINES:
         if minted.installer is None:
             api.tokens.revoke(minted.jti, RevokeRequest())
             raise error(Code.NO_LINE)
-        render.lines(lines(minted, token)[args.output])
+        render.lines(lines(minted, token, options)[args.output])
         render.say(_revocable(minted))
     elif args.output in recipes.RECIPES:
-        render.lines(recipes.RECIPES[args.output](invitation(minted, token)).rstrip())
+        render.lines(recipes.RECIPES[args.output](invitation(minted, token, options)).rstrip())
         render.say(_revocable(minted))
     elif args.quiet:
         render.out(token)
     else:
-        _show(minted, token, render)
+        _show(minted, token, options, render)
+    if args.privileged:
+        _explain_root(render, is_token_alone=args.quiet and args.output == "table")
     for note in minted.notes:
         render.warn(note)
     if args.qr:
         render.warn("the QR code below is the token: anybody who sees it can use it")
         render.draw(drawing(token))
     return Exit.DONE
+
+
+def _explain_root(render: Renderer, *, is_token_alone: bool) -> None:
+    if is_token_alone:
+        render.warn("the token itself grants no root access; add  --privileged  to  swarmlet join")
+    else:
+        render.say(_GIVES_ROOT)
 
 
 def _prepare_card(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
@@ -201,7 +222,9 @@ def _prepare_card(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     try:
         if minted.installer is None:
             raise error(Code.NO_LINE)
-        commands = recipes.build_card_commands(minted.installer, token, containers=has_containers)
+        commands = recipes.build_card_commands(
+            minted.installer, token, containers=has_containers, options=_PRIVILEGED * args.privileged
+        )
         card.write(user_data.merge_commands(card.config, commands, minted.jti[:12]))
     except SwarmletError:
         api.tokens.revoke(minted.jti, RevokeRequest())
@@ -215,6 +238,8 @@ def _prepare_card(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     )
     if has_containers:
         render.say("the device installs Docker if it has none, for which it needs internet access")
+    if args.privileged:
+        render.say(_GIVES_ROOT)
     render.say(_revocable(minted))
     for note in minted.notes:
         render.warn(note)
@@ -249,7 +274,7 @@ def _label(word: str) -> tuple[str, str]:
     return key, value
 
 
-def _show(minted: MintedView, token: str, render: Renderer) -> None:
+def _show(minted: MintedView, token: str, options: str, render: Renderer) -> None:
     endpoint = minted.endpoints[0] if minted.endpoints else "-"
     render.out(f"Join Token: {token}")
     render.out(f"Cluster IP: {endpoint}")
@@ -259,16 +284,16 @@ def _show(minted: MintedView, token: str, render: Renderer) -> None:
         render.say("run one of these commands on the device:")
     else:
         render.say(f"on a Linux device ({', '.join(minted.installer.processors)}), run this join command:")
-        render.say(f"  {join_command.curl(minted.installer, token)}")
+        render.say(f"  {join_command.curl(minted.installer, token, options)}")
         render.say("if the device has no curl:")
-        render.say(f"  {join_command.wget(minted.installer, token)}")
+        render.say(f"  {join_command.wget(minted.installer, token, options)}")
         render.say("if the device already has swarmlet or Docker, you can run one of these instead:")
-    render.say(f"  swarmlet join --token {token}")
+    render.say(f"  swarmlet join --token {token}{options}")
     socket = "docker" in minted.allow
     render.say(f"  {recipes.DOCKER_RUN} \\")
     if socket:
         render.say(f"    -v {recipes.SOCKET_MOUNT} \\")
-    render.say(f"    {published.image()} join --token {token}")
+    render.say(f"    {published.image()} join --token {token}{options}")
     if not published.is_published():
         render.say("  (the image of this build is not published; to build it, run  make image)")
     if socket:
@@ -284,13 +309,13 @@ def _show(minted: MintedView, token: str, render: Renderer) -> None:
     render.say(_revocable(minted))
 
 
-def lines(minted: MintedView, token: str) -> dict[str, str]:
+def lines(minted: MintedView, token: str, options: str = "") -> dict[str, str]:
     """Return the lines for a device that has nothing, by program; none if the cluster has no agents."""
     installer = minted.installer
     return (
         {}
         if installer is None
-        else {name: line(installer, token) for name, line in join_command.LINES.items()}
+        else {name: line(installer, token, options) for name, line in join_command.LINES.items()}
     )
 
 
@@ -308,16 +333,16 @@ def _devices(minted: MintedView) -> str:
     return f"{devices} at a time" if minted.ephemeral else devices
 
 
-def invitation(minted: MintedView, token: str) -> recipes.Invitation:
+def invitation(minted: MintedView, token: str, options: str = "") -> recipes.Invitation:
     """Return the data of a token that recipes need."""
     endpoint = minted.endpoints[0] if minted.endpoints else "HOST:PORT"
     containers, expires = "docker" in minted.allow, instant(minted.expires_ms)
     return recipes.Invitation(
-        token, endpoint, expires, _devices(minted), containers, minted.installer, minted.ephemeral
+        token, endpoint, expires, _devices(minted), containers, minted.installer, minted.ephemeral, options
     )
 
 
-def _as_json(minted: MintedView, token: str) -> dict[str, object]:
+def _as_json(minted: MintedView, token: str, options: str) -> dict[str, object]:
     return {
         "apiVersion": minted.api_version,
         "token": token,
@@ -332,7 +357,7 @@ def _as_json(minted: MintedView, token: str) -> dict[str, object]:
         "labels": minted.labels,
         "replaces": minted.replaces or None,
         "ephemeral": minted.ephemeral,
-        "lines": lines(minted, token),
+        "lines": lines(minted, token, options),
     }
 
 

@@ -99,6 +99,12 @@ def add_joining(parser: Parser) -> None:
     parser.add_argument(
         "--at-boot", action="store_true", help="run as a system service that starts at every boot"
     )
+    parser.add_argument(
+        "--privileged",
+        action="store_true",
+        dest="allows_root",
+        help="give the cluster's administrators root access to this device, as  swarmlet privileged on  does",
+    )
     parser.add_argument("--reset-identity", action="store_true", help="replace an identity that is damaged")
     add_settings(
         parser,
@@ -117,6 +123,7 @@ def add_run(parser: Parser) -> None:
     add_common(parser)
     add_settings(parser, node_settings.SETTINGS)
     parser.set_defaults(run=run, token=None, token_file=None, once=False, at_boot=False, reset_identity=False)
+    parser.set_defaults(allows_root=False)
 
 
 def run(args: argparse.Namespace, render: Renderer) -> int:
@@ -160,6 +167,8 @@ def _run_agent(
     on_token: Callable[[Token], None] | None = None,
 ) -> int:
     loaded, timeout_s = _begin(args, render), _join_timeout(args)
+    if args.allows_root and loaded.config.privileged is False:
+        raise usage_error("the setting SWARM_PRIVILEGED forbids --privileged", "use only one of them")
     with uncollected():
         from swarmlet.agent.options import Options  # noqa: PLC0415 - the agent is loaded by its own commands
         from swarmlet.agent.process import Start, run_process  # noqa: PLC0415 - as above
@@ -174,7 +183,8 @@ def _run_agent(
         chosen=frozenset(key.field for key in node_settings.SETTINGS if loaded.chosen(key.field)),
         timeout_s=timeout_s,
         given=_given(args),
-        last_line=last_line(NODE, args),
+        last_line=last_line(NODE, args, *["--privileged"] * args.allows_root),
+        allows_root=args.allows_root,
     )
 
     def token() -> Token | None:

@@ -24,6 +24,7 @@ from swarmlet.boot.service import AGENT, CLUSTER, Needs
 from swarmlet.boot.stopping import stop_process
 from swarmlet.cli import at_boot
 from swarmlet.cli.at_boot import Given, Installation
+from swarmlet.cli.device.sharing import allow_root
 from swarmlet.cli.device.token_input import is_ephemeral, peek_token
 from swarmlet.cli.main import guarded
 from swarmlet.cli.render import Renderer
@@ -62,9 +63,9 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
             "use only one of these options",
         )
     found, typed = _node(args), at_boot.typed(NODE, args)
-    if found.uid != os.geteuid():
-        return at_boot.as_owner(NODE, found, typed, render)
     directory = args.data_dir = found.directory
+    if found.uid != os.geteuid():
+        return _install_as_owner(found, typed, args, render)
     is_member = installed.has_data(AGENT, directory)
     atexit.register(_drop_python_agents, home())  # until then modules may be loaded from one
     with Changes() as changes:
@@ -107,8 +108,17 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
         if code := installation.start(lambda: _is_up(directory), _START_S):
             return code
     _announce(_status(directory), render, is_member=is_member and not is_group)
+    if args.allows_root:
+        allow_root(args, render)
     installation.report("swarmlet leave --uninstall")
     return Exit.DONE
+
+
+def _install_as_owner(found: Found, typed: Given, args: argparse.Namespace, render: Renderer) -> int:
+    code = at_boot.as_owner(NODE, found, typed, render)
+    if args.allows_root and not code:
+        allow_root(args, render)
+    return code
 
 
 def _drop_unpacked(directory: str) -> None:

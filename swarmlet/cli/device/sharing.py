@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from swarmlet.boot import installed
 from swarmlet.boot.manager import find_command
 from swarmlet.boot.service import AGENT, at_boot
+from swarmlet.cli.device import root_consent
 from swarmlet.cli.parser import Parser, add_common, add_output
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.services import service_of_node, settings_of_agent, sudo
@@ -69,7 +70,7 @@ def add_privileged(parser: Parser) -> None:
         "state",
         nargs="?",
         choices=("on", "off"),
-        help="whether to allow privileged apps; omit it to show the current setting",
+        help="whether to allow privileged apps, root shells and reboots; omit it to show the current setting",
     )
     parser.set_defaults(run=privileged)
 
@@ -140,12 +141,41 @@ def unshare(args: argparse.Namespace, render: Renderer) -> Exit:
 
 
 def privileged(args: argparse.Namespace, render: Renderer) -> Exit:
-    """Allow or forbid privileged containers, or show whether they are allowed."""
+    """Allow or forbid root access for the cluster's administrators, or show whether it is allowed."""
     config = _node(args)
     if args.state is None:
         render.out("on" if _in_effect(config).privileged else "off")
         return Exit.DONE
-    wanted = args.state == "on"
+    if args.state == "on":
+        allow_root(args, render)
+        render.say("next: stratoswarm deploy --privileged")
+        return Exit.DONE
+    # First, because this may run in a root shell, which the agent ends as soon as the consent is gone.
+    root_consent.remove_helper(config.data_dir)
+    _store_consent(config, wanted=False)
+    render.say(
+        "privileged apps are not allowed on this node; running privileged apps are stopped,"
+        " and root shells are closed"
+    )
+    return Exit.DONE
+
+
+def allow_root(args: argparse.Namespace, render: Renderer) -> None:
+    """Give the cluster's administrators root access to the node that the arguments mean.
+
+    Raises:
+        SwarmletError: ``SWL-400`` a setting forbids it, ``SWL-333`` or ``SWL-335`` the root helper cannot be
+            installed.
+    """
+    config = _node(args)
+    _store_consent(config, wanted=True)
+    render.say(
+        "administrators of the cluster can now run privileged apps on this node, which gives them root access"
+    )
+    root_consent.install_helper(config, render)
+
+
+def _store_consent(config: Config, *, wanted: bool) -> None:
     with sharing.changing(config.data_dir) as kept:
         now = _change(config, replace(kept, privileged=wanted))
     if now.privileged != wanted:
@@ -153,15 +183,6 @@ def privileged(args: argparse.Namespace, render: Renderer) -> Exit:
             "the setting SWARM_PRIVILEGED overrides this command",
             "unset SWARM_PRIVILEGED, and restart the agent",
         )
-    if wanted:
-        render.say(
-            "administrators of the cluster can now run privileged apps on this node,"
-            " which gives them root access"
-        )
-        render.say("next: stratoswarm deploy --privileged")
-    else:
-        render.say("privileged apps are not allowed on this node; running privileged apps are stopped")
-    return Exit.DONE
 
 
 def _node(args: argparse.Namespace) -> Config:

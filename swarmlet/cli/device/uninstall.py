@@ -10,6 +10,7 @@ from swarmlet.boot import installed, program, units
 from swarmlet.boot.changes import Changes, remove, remove_if_empty
 from swarmlet.boot.manager import Manager
 from swarmlet.boot.service import AGENT, CLUSTER
+from swarmlet.cli.device.root_consent import remove_helper
 from swarmlet.cli.render import Renderer
 from swarmlet.cli.services import home, sudo
 from swarmlet.config import service_settings
@@ -64,6 +65,7 @@ def uninstall(directory: str, manager: Manager | None, render: Renderer) -> None
         manager.stop()
         manager.uninstall()
         removed.append(f"the {manager.name} service")
+    remove_helper(directory)  # somebody may have deleted the service by hand
     removed += _remove_data(Path(directory), render)
     if all(other.uid != os.geteuid() for other in _other_nodes()):  # no other node needs the rest
         removed += _remove_settings()

@@ -2,7 +2,8 @@
 
 The script only defines functions (``coordinator/downloads/static/join.sh``). The line adds the call once
 the whole script has arrived from the right server. ``echo`` and ``printf`` are built into shells, so the
-token is in no process's arguments or environment.
+token is in no process's arguments or environment. ``options`` are those of ``swarmlet join``, each after a
+blank.
 """
 
 from __future__ import annotations
@@ -18,25 +19,25 @@ from swarmlet.model.views import SCRIPT_PATH, Installer
 NO_SCRIPT: Final = Exit.UNREACHABLE.value
 
 
-def curl(installer: Installer, token: str) -> str:
+def curl(installer: Installer, token: str, options: str = "") -> str:
     """Return the line for ``curl``, which trusts the cluster's key and nothing else, not even a clock."""
     patience = " --connect-timeout 10" if len(installer.addresses) > 1 else ""
     fetch = f"curl -fsSk --pinnedpubkey {installer.pin} --noproxy '*'{patience}"
 
     def attempt(address: str) -> str:
-        return f"{fetch} https://{address}{SCRIPT_PATH} && echo join_cluster {address} {token}"
+        return f"{fetch} https://{address}{SCRIPT_PATH} && echo join_cluster {address} {token}{options}"
 
     return f"({_first_of(installer.addresses, attempt)} || echo exit {NO_SCRIPT}) | sh"
 
 
-def wget(installer: Installer, token: str) -> str:
+def wget(installer: Installer, token: str, options: str = "") -> str:
     """Return the line for ``wget``, which checks the script by its digest: BusyBox cannot pin a key."""
 
     def attempt(address: str) -> str:
         return (
             f"s=$(wget -qO- -t 1 --no-check-certificate https://{address}{SCRIPT_PATH})"
             f" && printf '%s\\n' \"$s\" | sha256sum | grep -q {installer.script_sha256}"
-            f" && printf '%s\\n' \"$s\" && echo join_cluster {address} {token}"
+            f" && printf '%s\\n' \"$s\" && echo join_cluster {address} {token}{options}"
         )
 
     failed = "error: the cluster did not respond, or its install script does not match this join command"
@@ -45,7 +46,7 @@ def wget(installer: Installer, token: str) -> str:
 
 
 #: The lines by the word that ``--output`` takes.
-LINES: Final[dict[str, Callable[[Installer, str], str]]] = {"curl": curl, "wget": wget}
+LINES: Final[dict[str, Callable[[Installer, str, str], str]]] = {"curl": curl, "wget": wget}
 
 
 def _first_of(addresses: tuple[str, ...], attempt: Callable[[str], str]) -> str:

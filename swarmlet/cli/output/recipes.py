@@ -38,6 +38,7 @@ class Invitation(NamedTuple):
         containers: Whether its nodes may run containers, which needs Docker's socket on the device.
         installer: Where devices fetch the agent, if the cluster hands it out.
         ephemeral: Whether the token is for a launch template.
+        options: Further options of ``swarmlet join``, each after a blank.
     """
 
     token: str
@@ -47,6 +48,7 @@ class Invitation(NamedTuple):
     containers: bool = False
     installer: Installer | None = None
     ephemeral: bool = False
+    options: str = ""
 
 
 _SOCKET_OFF: Final = f"""\
@@ -163,7 +165,7 @@ DOCKER_RUN: Final = (
 def docker(invitation: Invitation) -> str:
     """Return the container form, and below it, as a comment, the one line of the specification."""
     start = DOCKER_RUN + (f" -v {SOCKET_MOUNT}" if invitation.containers else "")
-    join = f"{published.image()} join"
+    join = f"{published.image()} join{invitation.options}"
     filed = (
         f"{start} \\\n  -v {TOKEN_FILE}:/run/secrets/token:ro \\\n"
         f"  {join} --token-file /run/secrets/token --cluster {invitation.cluster}\n"
@@ -179,6 +181,7 @@ def compose(invitation: Invitation) -> str:
     start = f"docker compose -f {place} up -d </dev/null\n"
     text = COMPOSE.replace(_SOCKET_OFF, _SOCKET_ON) if invitation.containers else COMPOSE
     text = text.replace(published.LOCAL_IMAGE, published.image())
+    text = text.replace('["join"', '["join"' + "".join(f', "{word}"' for word in invitation.options.split()))
     body = _token(invitation) + _file(place, text) + start
     return _head(invitation, "Docker with its compose plugin" + _and_image()) + _as_root(body)
 
@@ -189,13 +192,13 @@ def systemd(invitation: Invitation) -> str:
     An unpublished build has nothing for pip, so it prefers the join command, which also installs a unit.
     """
     if invitation.installer is not None and not published.is_published():
-        command = join_command.curl(invitation.installer, invitation.token)
+        command = join_command.curl(invitation.installer, invitation.token, invitation.options)
         needs = "curl,\n# and Python 3.11 or newer if the coordinator is from  make install"
         return f"{_head(invitation, needs, _BESIDE)}{command}\n"
     body = (
         _token(invitation)
         + "".join(f"{line} </dev/null\n" for line in _install())
-        + _file(UNIT_FILE, AGENT_UNIT)
+        + _file(UNIT_FILE, _build_unit(invitation))
         + (_drop_in() if invitation.containers else "")
         + "systemctl daemon-reload\nsystemctl enable --now swarmlet.service\n"
     )
@@ -207,7 +210,9 @@ def cloud_init(invitation: Invitation) -> str:
     """Return user data for the first boot: the memory control group, and the cluster's agent or pip's."""
     installer = invitation.installer
     setup, commands = (
-        _by_pip(invitation) if installer is None else ([], _by_line(installer, invitation.token))
+        _by_pip(invitation)
+        if installer is None
+        else ([], _by_line(installer, invitation.token, invitation.options))
     )
     lines = [
         "#cloud-config",
@@ -229,15 +234,17 @@ def cloud_init(invitation: Invitation) -> str:
     return "\n".join(lines) + "\n"
 
 
-def build_card_commands(installer: Installer, token: str, *, containers: bool) -> dict[str, str]:
+def build_card_commands(
+    installer: Installer, token: str, *, containers: bool, options: str = ""
+) -> dict[str, str]:
     """Return the scripts to add to the owner's user data, by the key of their list."""
-    join = _by_line(installer, token, then=_ERASE.format(token=token) + _RESTART)
+    join = _by_line(installer, token, options, then=_ERASE.format(token=token) + _RESTART)
     return {"bootcmd": _AGAIN, "runcmd": _MEMORY_CGROUP + (_INSTALL_DOCKER if containers else "") + join}
 
 
 def _by_pip(invitation: Invitation) -> tuple[list[str], str]:
     """Return the keys and the commands of user data that do the same as :func:`systemd`."""
-    unit = "\n".join(line for line in AGENT_UNIT.splitlines() if not line.startswith("#"))
+    unit = "\n".join(line for line in _build_unit(invitation).splitlines() if not line.startswith("#"))
     # In the image of a joined machine the service runs already, with that machine's token.
     verb = "restart" if invitation.ephemeral else "start"
     start = f"[ -e /run/swarmlet-restart ] || systemctl {verb} --no-block swarmlet.service"
@@ -267,15 +274,15 @@ def _by_pip(invitation: Invitation) -> tuple[list[str], str]:
     return setup, "\n".join(commands)
 
 
-def _by_line(installer: Installer, token: str, then: str = "") -> str:
+def _by_line(installer: Installer, token: str, options: str, then: str = "") -> str:
     """Return commands that run the one line, again and again until the device has joined or is refused."""
     return f"""\
 pause=0
 while sleep $pause; do
   if command -v curl >/dev/null; then
-    {join_command.curl(installer, token)}
+    {join_command.curl(installer, token, options)}
   else
-    {join_command.wget(installer, token)}
+    {join_command.wget(installer, token, options)}
   fi
   status=$?
   case $status in {Exit.DONE:d} | {Exit.USAGE:d} | {Exit.REFUSED:d}) break ;; esac
@@ -293,6 +300,10 @@ RECIPES: Final[dict[str, Callable[[Invitation], str]]] = {
     "systemd": systemd,
     "cloud-init": cloud_init,
 }
+
+
+def _build_unit(invitation: Invitation) -> str:
+    return AGENT_UNIT.replace("/bin/swarmlet join", f"/bin/swarmlet join{invitation.options}")
 
 
 def _install() -> list[str]:

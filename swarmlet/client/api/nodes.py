@@ -5,12 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, TypeVar
 
-from swarmlet.client.transport import Routes, part, query_of
+from swarmlet.client.transport import Joined, Routes, part, query_of
 from swarmlet.model.usage import HistoryView
 from swarmlet.model.views import NodeList, NodeView, RenamedView, RoundTripView
 
 if TYPE_CHECKING:
-    from swarmlet.model.requests import AvailabilityRequest, LabelsRequest, ReadmitRequest, RenameRequest
+    from swarmlet.model.requests import (
+        AvailabilityRequest,
+        LabelsRequest,
+        ReadmitRequest,
+        RebootRequest,
+        RenameRequest,
+        ShellRequest,
+    )
 
 T = TypeVar("T")
 
@@ -55,6 +62,14 @@ class NodesRoutes(Routes):
     def set_availability(self, ref: str, request: AvailabilityRequest) -> NodeView:
         """Cordon, drain or uncordon a node."""
         return self._transport.change(NodeView, "POST", f"/v1/nodes/{part(ref)}/availability", request)
+
+    def shell(self, ref: str, request: ShellRequest) -> Joined:
+        """Start a shell or a command as root on a node, and connect to it (``model/exec_frames.py``)."""
+        return self._transport.join(f"/v1/nodes/{part(ref)}/shell", request)
+
+    def reboot(self, ref: str, request: RebootRequest) -> NodeView:
+        """Reboot a node's host, and return the node as it was; it is back when its ``boot_id`` differs."""
+        return self._transport.change(NodeView, "POST", f"/v1/nodes/{part(ref)}/reboot", request)
 
     def round_trip(self, ref: str, other: str) -> RoundTripView:
         """Return the time of a round trip between two nodes."""

@@ -6,7 +6,8 @@ import queue
 import socket
 import threading
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 
 from swarmlet.client.api import Api
 from swarmlet.errors import Code, SwarmletError, error
@@ -86,6 +87,21 @@ def received(
     Raises:
         SwarmletError: The command did not reach its end.
     """
+    return read_parts(connection, buffered, partial(explain_cut, workload, api), until)
+
+
+def read_parts(
+    connection: socket.socket,
+    buffered: bytes,
+    explain: Callable[[], SwarmletError],
+    until: float | None = None,
+) -> Iterator[tuple[Part, bytes]]:
+    """Yield the parts on a connection, beginning with the ``buffered`` bytes, up to an exit code.
+
+    Raises:
+        SwarmletError: The command's failure, or the result of ``explain`` if the connection ended early.
+        TimeoutError: The time ``until`` of ``time.monotonic`` has passed.
+    """
     reader = Parts()
     while True:
         for kind, data in reader.feed(buffered):
@@ -103,10 +119,11 @@ def received(
         except ConnectionResetError:
             buffered = b""
         if not buffered:
-            raise _cut_off(workload, api)
+            raise explain()
 
 
-def _cut_off(workload: str, api: Api) -> SwarmletError:
+def explain_cut(workload: str, api: Api) -> SwarmletError:
+    """Return the error for a connection to a command in a workload that ended before the command."""
     try:
         api.workloads.get(workload)
     except SwarmletError as failure:

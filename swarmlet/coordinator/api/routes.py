@@ -117,10 +117,12 @@ from swarmlet.model.requests import (
     PairingRequest,
     ProxyRequest,
     ReadmitRequest,
+    RebootRequest,
     RenameRequest,
     RevokeRequest,
     ScaleRequest,
     SecretRequest,
+    ShellRequest,
     SteerRequest,
 )
 from swarmlet.model.responses import View
@@ -296,6 +298,10 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
           "Set and remove labels of a node", NodeView, LabelsRequest),
     Route("POST", "/v1/nodes/{ref}/availability", _OPERATOR, handlers.set_availability,
           "Cordon, drain or activate a node", NodeView, AvailabilityRequest),
+    Route("POST", "/v1/nodes/{ref}/shell", _ADMIN, Operation("node_root.open_shell"),
+          "Run a shell or a command as root on a node's host", Upgrade, ShellRequest, exec=True),
+    Route("POST", "/v1/nodes/{ref}/reboot", _ADMIN, Operation("node_root.reboot"),
+          "Reboot a node's host", NodeView, RebootRequest),
     Route("GET", "/v1/nodes/{ref}/rtt/{other}", _VIEWER, Operation(nodes.round_trip),
           "Measure the round-trip time between two nodes", RoundTripView),
     Route("GET", "/v1/nodes/{ref}/history", _VIEWER, handlers.node_history,

@@ -313,6 +313,19 @@ class UpdateNode(Command, frozen=True, kw_only=True, tag="update-node"):
     clamped: tuple[str, ...] = ()
 
 
+class EnterNode(Command, frozen=True, kw_only=True, tag="enter-node"):
+    """Record that a user is about to run a command or a shell as root on the node ``name``, or to reboot it.
+
+    A command is recorded only as its program and the number of its words, as arguments may have secrets.
+    """
+
+    node_uid: str
+    name: str
+    program: str = ""
+    words: int = 0
+    reboot: bool = False
+
+
 class SuspectClone(Command, frozen=True, kw_only=True, tag="suspect-clone"):
     """Record that two devices seem to use one node's identity, with the evidence (C5)."""
 
@@ -504,6 +517,7 @@ AnyCommand = (
     | SuspectNodes
     | UpdateNode
     | SuspectClone
+    | EnterNode
     | SubmitWorkload
     | StopWorkload
     | RetryTasks
@@ -560,6 +574,7 @@ URGENT = (
     SetApiPort,
     SetDashboardDomain,
     SetAvailability,
+    EnterNode,
     StopWorkload,
     StopNodeUpdate,
     RemovePrincipal,

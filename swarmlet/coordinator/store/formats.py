@@ -129,6 +129,7 @@ ADDED: Final[Mapping[str, int]] = {
     "SetSecret.node_uid": 24,
     "RemoveSecret.node_uid": 24,
     "WorkloadSpec.device_variables": 24,
+    "EnterNode": 24,
     "SteerFleet": 24,
     "ChangeDevices": 24,
     "PinDevice": 24,

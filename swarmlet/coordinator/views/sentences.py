@@ -187,6 +187,14 @@ def _entered(command: work_commands.EnterReplica, _names: Names) -> str:
     return f"ran {command.program} in {command.name} on {command.node}"
 
 
+def _describe_root_access(command: commands.EnterNode, _names: Names) -> str:
+    if command.reboot:
+        return f"requested a reboot of {command.name}"
+    if command.words:
+        return f"ran {command.program} as root on {command.name}"
+    return f"opened a root shell on {command.name}"
+
+
 def _rights(command: commands.Grant | commands.AddPrincipal) -> str:
     more = " and the right to exec" * command.exec + (command.scope and f", only on {command.scope}")
     return f"the role {command.role}{more}"
@@ -218,6 +226,7 @@ _OWN: Final[Mapping[str, Callable[[Any, Names], str]]] = {
         else f"unpinned {it.app}{_on(it.node_uid, names)}"
     ),
     "enter-replica": _entered,
+    "enter-node": _describe_root_access,
     "change-objects": _applied,
     "add-principal": lambda it, _: f"added {it.name} with {_rights(it)}",
     "grant": lambda it, _: f"gave {it.name} {_rights(it)}",

@@ -11,7 +11,6 @@ import termios
 from collections.abc import Awaitable, Callable
 from typing import Any, Protocol
 
-from swarmlet import _native
 from swarmlet.model.exec_frames import Size
 from swarmlet.workloads.exit_reasons import Exit
 from swarmlet.workloads.logs.output import STDERR, STDOUT
@@ -24,10 +23,27 @@ _QUIET_S = 0.5
 _TIOCSPTLCK, _TIOCGPTPEER = 0x40045431, 0x5441
 
 
+class Started(Protocol):
+    """A command that was started, such as a ``_native.Process``."""
+
+    @property
+    def exit_fd(self) -> int:
+        """A descriptor that becomes readable when the command has ended."""
+        ...
+
+    def poll(self) -> tuple[int | None, int | None] | None:
+        """Return its exit code or the signal that ended it; ``None`` while it runs."""
+        ...
+
+    def signal(self, number: int, /) -> object:
+        """End the command with this signal."""
+        ...
+
+
 class Start(Protocol):
     """Starts a command beside a process."""
 
-    def __call__(self, *, streams: tuple[int, int, int], terminal: bool) -> Awaitable[_native.Process]:
+    def __call__(self, *, streams: tuple[int, int, int], terminal: bool) -> Awaitable[Started]:
         """Start the command with these descriptors."""
         ...
 
@@ -85,7 +101,7 @@ class ProcessExecSession:
     """An interactive command beside a process."""
 
     def __init__(
-        self, process: _native.Process, input_end: int, outputs: dict[int, int], *, is_terminal: bool
+        self, process: Started, input_end: int, outputs: dict[int, int], *, is_terminal: bool
     ) -> None:
         """Watch ``process``, which reads from ``input_end``; ``outputs`` maps descriptors to its streams."""
         self._process = process

@@ -8,7 +8,8 @@ import os
 import socket
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from functools import partial
 
 from swarmlet.cli import foreign_commands
 from swarmlet.cli.numbers import whole
@@ -17,8 +18,8 @@ from swarmlet.cli.parser import Parser, add_common, add_node
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.client.inputs import has_waiting_data
-from swarmlet.client.streams.exec_stream import PIECE, PartSender, received
-from swarmlet.errors import usage_error
+from swarmlet.client.streams.exec_stream import PIECE, PartSender, explain_cut, read_parts, received
+from swarmlet.errors import SwarmletError, usage_error
 from swarmlet.model import exec_frames
 from swarmlet.model.exec_frames import Part, Size
 from swarmlet.model.requests import ExecRequest
@@ -71,7 +72,24 @@ def converse(  # noqa: PLR0913 - a connection, and what passes over it
     tty: bool,
     interactive: bool,
 ) -> int:
-    """Connect this program's input, output and terminal to a command, and return its exit code."""
+    """Connect this program's input, output and terminal to a command in a replica; return its exit code."""
+    explain = partial(explain_cut, workload, api)
+    return exchange_streams(joined, explain, render, tty=tty, interactive=interactive)
+
+
+def exchange_streams(
+    joined: tuple[socket.socket, bytes],
+    explain: Callable[[], SwarmletError],
+    render: Renderer,
+    *,
+    tty: bool,
+    interactive: bool,
+) -> int:
+    """Connect this program's input, output and terminal to a command, and return its exit code.
+
+    Raises:
+        SwarmletError: The command's failure, or the result of ``explain`` if the connection ended early.
+    """
     connection, buffered = joined
     with connection, contextlib.ExitStack() as stack:
         read = stack.enter_context(portable.raw_terminal()) if tty and interactive else _read_input
@@ -82,13 +100,17 @@ def converse(  # noqa: PLR0913 - a connection, and what passes over it
             threading.Thread(target=_send_input, args=(read, line), daemon=True).start()
         else:
             line.send(exec_frames.packed(Part.INPUT))
-        return watch(connection, buffered, workload, api, render)
+        return _print_parts(read_parts(connection, buffered, explain), render)
 
 
 def watch(connection: socket.socket, buffered: bytes, workload: str, api: Api, render: Renderer) -> int:
     """Print the output of a command and return its exit code; raises as :func:`received`."""
+    return _print_parts(received(connection, buffered, workload, api), render)
+
+
+def _print_parts(parts: Iterable[tuple[Part, bytes]], render: Renderer) -> int:
     code = 0
-    for kind, data in received(connection, buffered, workload, api):
+    for kind, data in parts:
         if kind is Part.OUTPUT:
             render.raw(data)
         elif kind is Part.ERRORS:

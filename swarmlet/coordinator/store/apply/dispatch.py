@@ -101,6 +101,7 @@ _HANDLERS: Final[dict[type[Command], Callable[[sqlite3.Connection, Any, Effects]
     commands.SuspectNodes: nodes.suspect_nodes,
     commands.UpdateNode: nodes.update_node,
     commands.SuspectClone: nodes.suspect_clone,
+    commands.EnterNode: _only_log,
     work_commands.SubmitWorkload: workloads.submit_workload,
     work_commands.StopWorkload: workloads.stop_workload,
     work_commands.RetryTasks: workloads.retry_tasks,
