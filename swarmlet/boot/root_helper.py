@@ -117,21 +117,6 @@ def install(start: str, changes: Changes) -> None:
     run("systemctl", "enable", "--now", SOCKET_FILE.name)
 
 
-def follow_program(agent_unit: str, changes: Changes) -> None:
-    """Make an installed helper start the same program as the agent's unit, or remove it if that is unsafe.
-
-    Raises:
-        SwarmletError: ``SWL-333`` a unit cannot be written, ``SWL-337`` or removed.
-    """
-    if not is_installed():
-        return
-    start = find_start(agent_unit)
-    if start and not find_changeable(list_programs(start)):
-        changes.write(SERVICE_FILE, build_service_unit(start))
-    else:
-        uninstall()
-
-
 def uninstall() -> None:
     """Stop listening, and remove the units. Open shells stay, since this may run in one: the agent ends them.
 

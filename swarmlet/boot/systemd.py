@@ -108,7 +108,6 @@ class Systemd(Manager):
         changes.write(self.file, units.system_unit(service, selinux=_SELINUX.exists()))
         if self.program != AGENT:
             return
-        root_helper.follow_program(text_of(self.file), changes)
         drop_in, containers = Path(units.DROP_IN_FILE), service.needs.containers
         is_ours = units.is_containers_unit(text_of(drop_in))
         if containers or (containers is None and is_ours):

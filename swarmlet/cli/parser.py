@@ -205,7 +205,7 @@ def _unused(
     if isinstance(active, Parser) and active.takes_command:
         image = getattr(namespace, "image", None)
         first = image if image in before else None
-        workload = getattr(namespace, "workload", None)
+        workload = getattr(namespace, "workload", None) or getattr(namespace, "host", None)
         prog = f"{active.prog} {workload}" if workload else active.prog
         like = getattr(namespace, "like", None)
         prog += f" --like {like}" if like else ""

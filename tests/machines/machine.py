@@ -160,6 +160,12 @@ class Machine:
         self.cut_power()
         self.boot()
 
+    def await_reboot(self) -> None:
+        """Wait until the machine has shut down by itself, which ends qemu, and turn it on again."""
+        assert self._qemu is not None
+        self._qemu.wait(_BOOT_S)
+        self.power_cycle()
+
     def run(
         self,
         command: str,

@@ -28,7 +28,7 @@ def add_shell(parser: Parser) -> None:
     """Add the arguments of ``nodes shell``."""
     add_common(parser)
     parser.takes_command = True
-    parser.add_argument("node", help=_NODE)
+    parser.add_argument("host", metavar="node", help=_NODE)
     parser.add_argument(
         "words",
         nargs="*",
@@ -44,8 +44,8 @@ def open_shell(args: argparse.Namespace, api: Api, render: Renderer) -> int:
     request = ShellRequest(
         command=(*args.words, *args.rest), terminal=terminal_size() if has_terminal else None
     )
-    joined = api.nodes.shell(args.node, request)
-    explain = partial(error, Code.SHELL_CUT_OFF, node=args.node)
+    joined = api.nodes.shell(args.host, request)
+    explain = partial(error, Code.SHELL_CUT_OFF, node=args.host)
     return exchange_streams(joined, explain, render, tty=has_terminal, interactive=True)
 
 

@@ -24,6 +24,7 @@ from swarmlet.boot.service import AGENT, CLUSTER, Needs
 from swarmlet.boot.stopping import stop_process
 from swarmlet.cli import at_boot
 from swarmlet.cli.at_boot import Given, Installation
+from swarmlet.cli.device.root_consent import update_helper
 from swarmlet.cli.device.sharing import allow_root
 from swarmlet.cli.device.token_input import is_ephemeral, peek_token
 from swarmlet.cli.main import guarded
@@ -108,8 +109,7 @@ def install(args: argparse.Namespace, render: Renderer, join: Join) -> int:
         if code := installation.start(lambda: _is_up(directory), _START_S):
             return code
     _announce(_status(directory), render, is_member=is_member and not is_group)
-    if args.allows_root:
-        allow_root(args, render)
+    _settle_root_access(loaded.config, args, render)
     installation.report("swarmlet leave --uninstall")
     return Exit.DONE
 
@@ -119,6 +119,13 @@ def _install_as_owner(found: Found, typed: Given, args: argparse.Namespace, rend
     if args.allows_root and not code:
         allow_root(args, render)
     return code
+
+
+def _settle_root_access(config: Config, args: argparse.Namespace, render: Renderer) -> None:
+    if args.allows_root:
+        allow_root(args, render)
+    else:
+        update_helper(config, render)
 
 
 def _drop_unpacked(directory: str) -> None:

@@ -25,23 +25,36 @@ def _has_system_unit(data_dir: str) -> bool:
     return isinstance(manager, systemd.Systemd) and manager.home is None
 
 
-def install_helper(config: Config, render: Renderer) -> None:
+def install_helper(config: Config, render: Renderer) -> bool:
     """Install the root helper if the node's service needs one; warn instead where that would be unsafe.
+
+    Returns:
+        Whether the helper is installed now.
 
     Raises:
         SwarmletError: ``SWL-333`` a unit cannot be written, ``SWL-335`` systemd refuses it.
     """
     if not _has_system_unit(config.data_dir):
-        return
+        return False
     unit = text_of(Path(units.UNIT_FILE))
     start = root_helper.find_start(unit)
     if danger := _find_danger(config, unit, start):
         root_helper.uninstall()
         render.warn(f"nodes shell  and  nodes reboot  will not work on this node, because {danger}")
-        return
+        return False
     with Changes() as changes:
         root_helper.install(start, changes)
-    render.say("they can also open a root shell on this device, and reboot it")
+    return True
+
+
+def update_helper(config: Config, render: Renderer) -> None:
+    """Make an installed root helper follow a changed service, or remove it if it has become unsafe.
+
+    Raises:
+        SwarmletError: ``SWL-333`` a unit cannot be written, ``SWL-335`` systemd refuses it.
+    """
+    if root_helper.is_installed():
+        install_helper(config, render)
 
 
 def _find_danger(config: Config, unit: str, start: str) -> str:
@@ -56,12 +69,14 @@ def _find_danger(config: Config, unit: str, start: str) -> str:
     return ""
 
 
-def remove_helper(data_dir: str) -> None:
-    """Remove the root helper, unless it belongs to another node of this machine.
+def remove_helper(data_dir: str) -> bool:
+    """Remove the root helper, unless it belongs to another node of this machine; return whether it did.
 
     Raises:
         SwarmletError: ``SWL-335`` systemd refuses, ``SWL-337`` a unit cannot be removed.
     """
     is_orphan = os.geteuid() == 0 and not Path(units.UNIT_FILE).exists()
-    if root_helper.is_installed() and (is_orphan or _has_system_unit(data_dir)):
+    is_ours = root_helper.is_installed() and (is_orphan or _has_system_unit(data_dir))
+    if is_ours:
         root_helper.uninstall()
+    return is_ours

@@ -151,7 +151,8 @@ def privileged(args: argparse.Namespace, render: Renderer) -> Exit:
         render.say("next: stratoswarm deploy --privileged")
         return Exit.DONE
     # First, because this may run in a root shell, which the agent ends as soon as the consent is gone.
-    root_consent.remove_helper(config.data_dir)
+    if root_consent.remove_helper(config.data_dir):
+        render.say("removed the root helper, which opened root shells and rebooted this device")
     _store_consent(config, wanted=False)
     render.say(
         "privileged apps are not allowed on this node; running privileged apps are stopped,"
@@ -172,7 +173,8 @@ def allow_root(args: argparse.Namespace, render: Renderer) -> None:
     render.say(
         "administrators of the cluster can now run privileged apps on this node, which gives them root access"
     )
-    root_consent.install_helper(config, render)
+    if root_consent.install_helper(config, render):
+        render.say("they can also open a root shell on this device, and reboot it")
 
 
 def _store_consent(config: Config, *, wanted: bool) -> None:

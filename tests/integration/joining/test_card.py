@@ -68,6 +68,14 @@ def test_the_join_is_added_once_and_the_rest_stays(cluster: World, tmp_path: Pat
     assert (token["max_uses"], round((token["expires_ms"] - token["created_ms"]) / 86_400_000)) == (1, 7)
 
 
+def test_the_card_gives_root_access_only_on_request(cluster: World, tmp_path: Path) -> None:
+    card = make_card(tmp_path, OWNERS.encode())
+    for options in (["--privileged"], []):
+        cluster.stratoswarm_ok("cluster", "create-join-token", "--card", str(card), *options)
+        calls = re.findall(r"join_cluster \S+ \S+( --privileged)?", (card / "user-data").read_text())
+        assert [call.split() for call in calls] == [options, options]
+
+
 def test_the_device_joins_and_erases_its_token(cluster: World, device: Device, tmp_path: Path) -> None:
     card = make_card(tmp_path, b"#cloud-config\n# hostname: raspberrypi\n")
     cluster.stratoswarm_ok("cluster", "create-join-token", "--card", str(card))

@@ -11,6 +11,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -185,6 +186,33 @@ def test_a_process_that_sends_and_closes_at_once_loses_nothing(boot, cluster, tm
         eventually(is_accounted_for, "all messages", 120)
     finally:
         print(cluster.ask("logs", "--app", "post"), cluster.ask("why", "source"))
+
+
+@pytest.mark.parametrize("debian", [12, 11, 13])
+def test_administrators_have_root_while_the_owner_allows_it(boot, cluster, debian):
+    device = boot(roots.debian(debian), debian)
+    device.run("sh", stdin=cluster.line("--privileged"))
+    shell = ("nodes", "shell", "device", "--", "sh", "-c")
+    assert cluster.ask(*shell, "touch /etc/written && id -u") == "0\n"
+
+    # A workload has the agent's user and is in its unit. The helper's empty greeting refuses it.
+    call = "$s = IO::Socket::UNIX->new('/run/swarmlet-root.sock') or die; print $<, ' ', substr(<$s>, 4)"
+    cluster.ask("run", "--wait", "--name", "caller", "--", "perl", "-MIO::Socket::UNIX", "-e", call)
+    agents_user = device.run("ps -o uid= -p $(cat /var/lib/swarmlet/agent.lock)").text.strip()
+    assert cluster.ask("logs", "caller").split() == [agents_user, "{}"]
+
+    with ThreadPoolExecutor() as pool:
+        rebooted = pool.submit(cluster.ask, "nodes", "reboot", "device", "--yes")
+        device.await_reboot()
+        rebooted.result()
+    assert cluster.ask(*shell, "ls /etc/written") == "/etc/written\n"
+
+    device.run("swarmlet privileged off && ! ls /run/swarmlet-root.sock")
+    with pytest.raises(AssertionError, match="sudo swarmlet privileged on"):
+        cluster.ask(*shell, "true")
+    device.run("swarmlet privileged on")
+    cluster.ask(*shell, "true")
+    leaves_no_trace(device, "root")
 
 
 def test_a_user_without_sudo_gets_a_unit_that_lingers(boot, cluster):

@@ -268,3 +268,14 @@ def test_three_coordinators_are_upgraded_by_hand_one_after_the_other(tmp_path: P
             group.settle()
         assert (len(group.heads()), process.exists()) == (1, True)
         assert "SWL-736" not in group.stratoswarm(*publish).stderr
+
+
+def test_an_outdated_agent_refuses_a_root_shell_and_names_its_update(world: Dated) -> None:
+    start_released_cluster(world)
+    upgrade_coordinator(world)
+
+    def is_refused() -> bool:
+        said = world.stratoswarm("nodes", "shell", "pi", "--", "true").stderr
+        return "version 0.4.0, which is too old" in said
+
+    eventually(is_refused, "the refusal")

@@ -147,6 +147,8 @@ ASKED: dict[str, Sequence[Sequence[str]]] = {
     "nodes rename": [[PI, PI]],
     "nodes cordon": [[PI]],
     "nodes uncordon": [[PI]],
+    "nodes shell": [[PI], [PI, "--", "id"]],
+    "nodes reboot": [[PI]],
     "nodes drain": [[PI]],
     "nodes readmit": [[PI]],
     "nodes grant": [[PI, "--allow", "gpu"]],
@@ -322,6 +324,7 @@ async def test_nothing_that_is_known_of_nodes_drives_a_terminal(tmp_path, capsys
         "rm",
     }
     idle |= {"backup", "restore", "rollback"}  # as the commands that they stand for
+    idle |= {"nodes shell", "nodes reboot"}  # they need a connected node
     idle |= {"update pin", "update unpin"}  # they need a fleet, which has its own tests
     assert done >= set(ASKED) - idle, "each was seen to work, where there was something to do"
 

@@ -288,3 +288,15 @@ def test_an_unpublished_build_names_nothing_in_a_public_registry(form, installer
         assert ("join_cluster" if installer else f"from  make wheels  as {recipes.WHEEL}") in text
     if form == "cloud-init":
         assert "runcmd" in yaml.safe_load(text)
+
+
+@pytest.mark.parametrize("has_installer", [False, True])
+@pytest.mark.parametrize("form", recipes.RECIPES)
+def test_every_form_passes_options_to_the_join(form: str, has_installer: bool) -> None:
+    installer = (
+        Installer(addresses=("h:1",), pin="p", script_sha256="s", processors=()) if has_installer else None
+    )
+    plain = INVITATION._replace(installer=installer)
+    text = recipes.RECIPES[form](plain._replace(options=" --privileged"))
+    assert re.search(rf'(join"?,?|join_cluster \S+ {TOKEN}) "?--privileged', text)
+    assert "privileged" not in recipes.RECIPES[form](plain)

@@ -256,6 +256,8 @@ NEEDED = {
     ("POST", "/v1/nodes/{ref}/allow"): Role.ADMIN,
     ("POST", "/v1/nodes/{ref}/readmit"): Role.ADMIN,
     ("POST", "/v1/nodes/{ref}/rename"): Role.ADMIN,
+    ("POST", "/v1/nodes/{ref}/shell"): Role.ADMIN,
+    ("POST", "/v1/nodes/{ref}/reboot"): Role.ADMIN,
     ("PATCH", "/v1/nodes/{ref}/labels"): Role.OPERATOR,
     ("GET", "/v1/fleets/{name}"): Role.VIEWER,
     ("POST", "/v1/fleets/{name}/pause"): Role.OPERATOR,
@@ -363,6 +365,7 @@ NEEDED = {
 }
 #: Those that lead inside replicas, which takes a right of its own.
 INSIDE = {
+    ("POST", "/v1/nodes/{ref}/shell"),
     ("GET", "/v1/workloads/{ref}/shell"),
     ("GET", "/v1/workloads/{ref}/port"),
     ("POST", "/v1/workloads/{ref}/exec"),

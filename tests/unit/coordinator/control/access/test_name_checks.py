@@ -98,6 +98,8 @@ PLAIN = {
     "EnterRequest": "api endpoints",
     "EventRequest": "text",
     "ExecRequest": "command terminal replica",
+    "ShellRequest": "command terminal",
+    "RebootRequest": "boot_id",
     "OneOffRequest": "command entrypoint env user terminal no_deps detach",
     "PinRequest": "revision is_previous",
     "VariablesRequest": "variables",
