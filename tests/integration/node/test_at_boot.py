@@ -195,11 +195,14 @@ def test_administrators_have_root_while_the_owner_allows_it(boot, cluster, debia
     shell = ("nodes", "shell", "device", "--", "sh", "-c")
     assert cluster.ask(*shell, "touch /etc/written && id -u") == "0\n"
 
-    # A workload has the agent's user and is in its unit. The helper's empty greeting refuses it.
-    call = "$s = IO::Socket::UNIX->new('/run/swarmlet-root.sock') or die; print $<, ' ', substr(<$s>, 4)"
-    cluster.ask("run", "--wait", "--name", "caller", "--", "perl", "-MIO::Socket::UNIX", "-e", call)
-    agents_user = device.run("ps -o uid= -p $(cat /var/lib/swarmlet/agent.lock)").text.strip()
-    assert cluster.ask("logs", "caller").split() == [agents_user, "{}"]
+    # Like a workload without its sandbox, this has the agent's user and control group. It gets no challenge.
+    call = "print substr(IO::Socket::UNIX->new(q(/run/swarmlet-root.sock))->getline, 4)"
+    refused = device.run(
+        "agent=$(cat /var/lib/swarmlet/agent.lock)"
+        " && echo $$ >/sys/fs/cgroup$(sed -n s/^0:://p /proc/$agent/cgroup)/cgroup.procs"
+        f" && setpriv --reuid $(($(ps -o uid= -p $agent))) perl -MIO::Socket::UNIX -e '{call}'"
+    )
+    assert refused.text == "{}"
 
     with ThreadPoolExecutor() as pool:
         rebooted = pool.submit(cluster.ask, "nodes", "reboot", "device", "--yes")
