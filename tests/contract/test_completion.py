@@ -27,7 +27,7 @@ SHELLS = {
     ("line", "expected"),
     [
         ("no", ["nodes", "notify"]),
-        ("nodes re", ["recover", "readmit", "rename"]),
+        ("nodes re", ["reboot", "recover", "readmit", "rename"]),
         ("deploy --dr", ["--dry-run"]),
         ("ps --output j", ["json"]),
         ("ps -ao j", ["json"]),
