@@ -10,6 +10,7 @@ from typing import Final
 
 from swarmlet.config.text_decoding import text_of as decoded
 from swarmlet.manifests.bundle import Bundle, Format
+from swarmlet.manifests.compose import fleet
 from swarmlet.manifests.compose.project import Project
 from swarmlet.manifests.compose.to_deploy_file import PROJECT_NAME
 from swarmlet.manifests.document import MOST_BYTES, Value
@@ -19,7 +20,7 @@ from swarmlet.manifests.loader import load_file
 from swarmlet.manifests.options import LoadOptions
 from swarmlet.manifests.pasted_folder import PastedFolder
 from swarmlet.manifests.values import pairs_of, parts_of, text_of
-from swarmlet.manifests.variables import NotSetError, filled
+from swarmlet.manifests.variables import LATER, NotSetError, filled
 from swarmlet.model.names import few
 from swarmlet.model.pasted_file import LONGEST_KEPT, FileSource, KeptFile
 
@@ -94,7 +95,7 @@ def _is_same(kept: KeptFile, bundle: Bundle, facts: Facts, options: LoadOptions)
     """Return whether a text asks for the same workloads without its folder, as the dashboard reads it."""
     files = Files(["-"], {"-": kept.text.encode()}, PastedFolder(kept.project or "unnamed", kept.variables))
     pasted = load_file(files, {}, facts, options._replace(without=(), build=False, project_name=None))
-    asked = [[(one.app, one.workloads) for one in each.requests] for each in (pasted, bundle)]
+    asked = [[(one.app, one.fleet, one.workloads) for one in each.requests] for each in (pasted, bundle)]
     return not pasted.faults and asked[0] == asked[1]
 
 
@@ -140,6 +141,7 @@ def _used_variables(project: Project) -> dict[str, str]:
     whole = (one for path, one in project.env_files.items() if posixpath.normpath(path) == ".env")
     secrets = parts_of(parts_of(project.root).get("secrets")).values()  # also those that no service uses
     names = variables.read.union(*whole) - {text_of(parts_of(one).get("environment")) for one in secrets}
+    names.difference_update(fleet.list_variables(project.root))  # each device has its own
     return {name: value for name, value in project.environment.items() if name in names}
 
 
@@ -161,4 +163,4 @@ def _line(variable: tuple[str, str]) -> str:
     if value.isprintable() and "'" not in value:
         return f"{name}='{value}'\n"
     escapes = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n", "\r": r"\r", "$": "$$"})
-    return f'{name}="{value.translate(escapes)}"\n'
+    return f'{name}="{value.translate(escapes).replace(LATER, "$")}"\n'

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Final
 
+from msgspec import UNSET
 from msgspec.structs import replace
 
 from swarmlet.coordinator.apps.records import App, Fleet
@@ -14,19 +15,24 @@ from swarmlet.coordinator.control.deployments.plans import Plan
 from swarmlet.coordinator.control.fleets.checks import list_dropped, list_matching
 from swarmlet.coordinator.state.instances import find_latest
 from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.views.exposures import Entrances, Machine, exposures
 from swarmlet.coordinator.views.fleets import Wanted, show_fleet
 from swarmlet.errors import Code, error, invalid_request
-from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView
+from swarmlet.model.deployment_view import Change, ChangeView, DeploymentView, Exposure
 from swarmlet.model.fleets import DeviceState, FleetView
 from swarmlet.model.names import few, to_node_name
+from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.update_policy import Order
 from swarmlet.model.warning_classes import Harmless
-from swarmlet.model.workload import privileges_of
+from swarmlet.model.workload import WorkloadSpec, privileges_of
 
 #: The devices that a view has unless more are asked for, and the states that those are in.
 USUAL_LIMIT: Final = 50
 NOT_RUNNING: Final = frozenset(DeviceState) - {DeviceState.RUNNING}
 _NAMED: Final = 5
+_ENDING: Final = frozenset({Change.GONE, Change.REMOVE})
+#: Stands for all devices. Each opens the published ports itself, as the coordinator does for other apps.
+_DEVICE: Final = Machine("each device", is_leader=True)
 
 
 def find_fleet(context: Context, name: str) -> tuple[App, Fleet]:
@@ -77,6 +83,7 @@ def show_plan(context: Context, plan: Plan) -> DeploymentView:
             left_volumes=left_volumes(row.spec, spec) if row else (),
             privileges=() if change is Change.REMOVE else privileges_of(spec),
             fleet=request.app,
+            exposes=_list_exposures(spec, row) if request.dry_run and change not in _ENDING else UNSET,
         )
         items.append(
             replace(item, workload_id=latest.workload_id, version=latest.version) if latest else item
@@ -96,3 +103,9 @@ def show_plan(context: Context, plan: Plan) -> DeploymentView:
         warnings=tuple(warnings),
         devices=devices,
     )
+
+
+def _list_exposures(spec: WorkloadSpec, row: WorkloadRecord | None) -> tuple[Exposure, ...]:
+    """Return what a service would open, or be granted, on each device."""
+    entrances = Entrances(_DEVICE, (), _DEVICE)
+    return exposures(spec, [_DEVICE], entrances, exposures(row.spec, [_DEVICE], entrances) if row else ())
