@@ -53,6 +53,7 @@ class ProblemView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
         cause: ``detail`` as data, for the problems of workloads.
         recoverable: The names of those nodes that are down with data of applications.
         note: What a problem of the kind ``note`` is about, as one word such as ``receiver``.
+        fleet: The app, if the problem is about the rollout or the devices of a fleet.
     """
 
     problem_id: str
@@ -70,6 +71,7 @@ class ProblemView(msgspec.Struct, frozen=True, gc=False, kw_only=True):
     cause: Cause = NO_CAUSE
     recoverable: tuple[str, ...] = ()
     note: str = ""
+    fleet: str | msgspec.UnsetType = msgspec.UNSET
 
 
 class ProblemList(View, frozen=True, kw_only=True):

@@ -387,6 +387,12 @@ async def remove_volume(call: Call[Nothing]) -> VolumeList:
     return await volumes.remove(call.context, call.ref, (workload, int(number), name))
 
 
+async def list_volumes(call: Call[None]) -> VolumeList:
+    """``GET /v1/volumes``."""
+    fleets = volumes.Fleets.MEASURED if call.query.flag("fleets", default=True) else volumes.Fleets.LEFT_OUT
+    return await volumes.listing(call.context, call.query.get("node", "")[:255], fleets)
+
+
 async def list_backups(call: Call[None]) -> BackupList:
     """``GET /v1/folders/{ref}/backups``."""
     from swarmlet.coordinator.control.restores import from_backups  # noqa: PLC0415 - rarely needed

@@ -23,6 +23,7 @@ from swarmlet.coordinator.api.watch_cache import Board
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.access.roles import Access
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.control.fleets import places
 from swarmlet.coordinator.control.logs import workload_lines
 from swarmlet.coordinator.host.tasks import cancel_all, wait_for_first
 from swarmlet.coordinator.http import answers
@@ -300,8 +301,9 @@ class _Talk:
         query = Query({"follow": "true", begin[0]: str(begin[1])})
         if request.replica is not None:
             query["replica"] = str(request.replica)
-        reader, replica = Reader(), query.replica(self._context, request.ref)
-        text = await workload_lines.lines(self._context, request.ref, replica, query.output_range())
+        context, ref, on_node = places.enter_for_workload(self._context, request.ref, places.Devices.ONE)
+        reader, replica = Reader(), query.replica(context, ref) if "replica" in query else on_node
+        text = await workload_lines.lines(context, ref, replica, query.output_range())
         async with contextlib.aclosing(text):
             async for data in text:
                 rows = [

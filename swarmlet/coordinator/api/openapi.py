@@ -61,7 +61,8 @@ QUERIES: Final[dict[str, tuple[Object, str]]] = {
         _number(1, paging.MOST),
         "The maximum number of rows per page. If there are more, the response has `next`.",
     ),
-    "node": (_TEXT, "The node to use, if several nodes share the host folder."),
+    "node": (_TEXT, "The node whose items to list, or the one to use of several that share a host folder."),
+    "fleets": (_FLAG, "With false, leave out the volumes of fleets, and do not ask their devices."),
     "/v1/workloads node": (_TEXT, "List only what runs on this node, with its own services of each fleet."),
     "/v1/fleets/{name} limit": (
         _number(0, 100 * paging.MOST_RECORDS),

@@ -29,7 +29,6 @@ from swarmlet.coordinator.control import (
     secrets,
     tokens,
     transfers,
-    volumes,
 )
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.contents import Download
@@ -493,8 +492,8 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
           "Remove a pushed image", ImageView, Nothing),
   ),
   "volumes": (
-    Route("GET", "/v1/volumes", _VIEWER, Operation(volumes.listing),
-          "List the volumes", VolumeList),
+    Route("GET", "/v1/volumes", _VIEWER, handlers.list_volumes,
+          "List the volumes", VolumeList, query=("node", "fleets")),
     Route("GET", "/v1/folders", _VIEWER, Operation(folders.listing),
           "List the host folders that nodes share", FolderList, part=True),
     Route("GET", "/v1/folders/{ref}/backups", _ADMIN, handlers.list_backups,

@@ -3,30 +3,46 @@
 A list has the rows of the route of the same name with ``view=brief``, without values that change all the
 time, such as the age of a heartbeat. ``node-states`` lacks the loads too. Workloads that failed stay in their
 list until somebody stops or replaces them.
+
+``devices`` and ``fleet-data`` have one short row for each device of a fleet. Only ``app``, with a reference
+such as ``kiosk@shop1``, and ``replicas``, which is about one node, have the workloads of a device.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from swarmlet.coordinator.control import cluster, events, nodes, pairings, problems
+from swarmlet.coordinator.control import cluster, events, lookup, nodes, pairings, problems
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.listing import Listing
 from swarmlet.coordinator.control.paging import RequestedPage
 from swarmlet.coordinator.control.workloads import status
+from swarmlet.coordinator.state.devices import find_place
+from swarmlet.coordinator.views.fleet_data import list_data
+from swarmlet.coordinator.views.fleets import find_tally, show_device
+from swarmlet.coordinator.views.node_work import list_replicas
 from swarmlet.model.states import FINISHED, WorkloadState
+from swarmlet.model.views import WorkloadView
 
 _encode: Final = msgspec.json.Encoder().encode
 _ALL: Final = RequestedPage()
 _DONE: Final = FINISHED - {WorkloadState.FAILED}
 _AGES: Final = dict.fromkeys(("heartbeat_age_ms", "mesh"))
 _LOADS: Final = dict.fromkeys(("cpu_permille", "memory_used", "temperature_c", "disk_free"))
+#: Short rows that are encoded without a pause.
+_AT_ONCE: Final = 200
+
+
+class _DeviceWorkload(WorkloadView, frozen=True, kw_only=True):
+    """A workload that belongs to one ``device`` of a fleet."""
+
+    device: str
 
 
 class Topic(NamedTuple):
@@ -34,7 +50,7 @@ class Topic(NamedTuple):
 
     role: Role
     look: Callable[[Context, str], AsyncIterator[tuple[str, bytes]]]
-    #: Whether the topic is about the single item that ``ref`` names.
+    #: Whether the topic is about the item that ``ref`` names.
     has_ref: bool = False
     part: bool = False
 
@@ -48,6 +64,13 @@ async def _listed(
             steady = msgspec.structs.replace(row, **quiet) if quiet else row
             yield str(getattr(row, key)), _encode(steady)
         await asyncio.sleep(0)
+
+
+async def _paced(rows: Iterable[Any], key: str) -> AsyncIterator[tuple[str, bytes]]:
+    for count, row in enumerate(rows, 1):
+        yield getattr(row, key), _encode(row)
+        if count % _AT_ONCE == 0:
+            await asyncio.sleep(0)
 
 
 async def _nodes(context: Context, _ref: str, quiet: Mapping[str, None]) -> AsyncIterator[tuple[str, bytes]]:
@@ -104,8 +127,36 @@ async def _node(context: Context, ref: str) -> AsyncIterator[tuple[str, bytes]]:
 
 
 async def _workload(context: Context, ref: str) -> AsyncIterator[tuple[str, bytes]]:
-    view = await status.get(context, ref)
+    view, state = await status.get(context, ref), context.services.cluster
+    if (row := state.workloads.get(view.workload_id)) and row.is_on_device:
+        view = _DeviceWorkload(**msgspec.structs.asdict(view), device=find_place(state, row).place)
     yield view.workload_id, _encode(view)
+
+
+async def _replicas(context: Context, ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    node = await lookup.node(context, ref)
+    async for row in _paced([*list_replicas(context.services.cluster, node.node_uid)], "assignment_id"):
+        yield row
+
+
+async def _values(context: Context, ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    from swarmlet.coordinator.control.fleets import values  # noqa: PLC0415 - only for the dashboard
+
+    view = await values.get(context, ref)
+    yield view.node, _encode(msgspec.structs.replace(view, is_busy=False))
+
+
+async def _devices(context: Context, ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    from swarmlet.coordinator.control.fleets.status import find_fleet  # noqa: PLC0415 - for fleets alone
+
+    state, (app, _) = context.services.cluster, find_fleet(context, ref)
+    standings = [*find_tally(state, app.app_id).standings.items()]
+    async for row in _paced((show_device(state, app, *one) for one in standings), "node_uid"):
+        yield row
+
+
+def _fleet_data(context: Context, ref: str) -> AsyncIterator[tuple[str, bytes]]:
+    return _paced(list_data(context.services.cluster, ref), "key")
 
 
 TOPICS: Final[Mapping[str, Topic]] = {
@@ -120,4 +171,8 @@ TOPICS: Final[Mapping[str, Topic]] = {
     "pairings": Topic(Role.VIEWER, _pairings),
     "node": Topic(Role.VIEWER, _node, has_ref=True, part=True),
     "workload": Topic(Role.VIEWER, _workload, has_ref=True, part=True),
+    "replicas": Topic(Role.VIEWER, _replicas, has_ref=True, part=True),
+    "values": Topic(Role.VIEWER, _values, has_ref=True, part=True),
+    "devices": Topic(Role.VIEWER, _devices, has_ref=True, part=True),
+    "fleet-data": Topic(Role.VIEWER, _fleet_data, has_ref=True),
 }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import enum
 from collections.abc import Awaitable, Callable, Collection, Iterable
 
 import msgspec
@@ -22,6 +23,7 @@ from swarmlet.coordinator.state.volume_owners import find_user, name_backed_up, 
 from swarmlet.coordinator.store.work_commands import EnterReplica, Steer, SteerWorkload
 from swarmlet.coordinator.transfers import missing_backups
 from swarmlet.coordinator.transfers.application_lookup import backup_name_of
+from swarmlet.coordinator.views.fleet_data import make_fleet_finder
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
 from swarmlet.link.node_stream import read_answer
 from swarmlet.link.stream_targets import VolumesTarget
@@ -42,12 +44,23 @@ _ANSWER_S = 60.0
 _PLANNED_S = 10.0
 
 
-async def listing(context: Context) -> VolumeList:
-    """List all volumes with their current sizes, and say whether their last backups still exist."""
-    return await ask_nodes(context, missing_backups.check_folders(context.services.transfers.steps))
+class Fleets(enum.Enum):
+    """How a list has the volumes of fleets, whose devices may be too many to ask."""
+
+    MEASURED = enum.auto()
+    REPORTED = enum.auto()
+    LEFT_OUT = enum.auto()
 
 
-async def ask_nodes(context: Context, *meanwhile: Awaitable[None]) -> VolumeList:
+async def listing(context: Context, node: str = "", fleets: Fleets = Fleets.MEASURED) -> VolumeList:
+    """List all volumes, or a node's, with current sizes, and say whether their last backups still exist."""
+    check = missing_backups.check_folders(context.services.transfers.steps)
+    return await ask_nodes(context, check, only=node, fleets=fleets)
+
+
+async def ask_nodes(
+    context: Context, *meanwhile: Awaitable[None], only: str = "", fleets: Fleets = Fleets.MEASURED
+) -> VolumeList:
     """List all volumes, with current sizes from the nodes that answer; some checks can run ``meanwhile``."""
     cluster = context.services.cluster
     # A node reports a new volume within seconds; a workload that runs there shows the volume at once.
@@ -57,11 +70,18 @@ async def ask_nodes(context: Context, *meanwhile: Awaitable[None]) -> VolumeList
         if row.spec.keeps_volumes
         for record in cluster.latest(row.workload_id).values()
     }
-    members = (node for node in cluster.nodes.values() if node.state not in PAST)
+    members = (node for node in cluster.nodes.values() if node.state not in PAST and only in {"", node.name})
     nodes = [node for node in members if known_on(node) or node.node_uid in running_on]
     silent: dict[str, str] = {}
+    find_fleet = make_fleet_finder(cluster)
+
+    def is_listed(volume: Kept) -> bool:
+        return fleets is not Fleets.LEFT_OUT or not find_fleet(volume.key)
 
     async def kept_on(node: NodeRecord) -> NodeVolumes:
+        is_needed = fleets is Fleets.MEASURED or node.node_uid in running_on
+        if not is_needed and all(find_fleet(one.key) for one in known_on(node)):
+            return NodeVolumes(volumes_of(node))
         try:
             return await _request(context, node, VolumesTarget())
         except SwarmletError as failure:
@@ -72,13 +92,15 @@ async def ask_nodes(context: Context, *meanwhile: Awaitable[None]) -> VolumeList
     items = [
         _view(cluster, node, volume, [user for key, user in answer.used if key == volume.key])
         for node, answer in zip(nodes, answers, strict=True)
-        for volume in answer.items
+        for volume in filter(is_listed, answer.items)
     ]
     listed = {(view.node_uid, (view.workload, view.replica, view.name)) for view in items}
     items += [
         _view(cluster, cluster.nodes[loss.node_uid], loss.volume)
         for loss in losses(cluster)
         if (loss.node_uid, loss.volume.key) not in listed
+        and is_listed(loss.volume)
+        and only in {"", cluster.nodes[loss.node_uid].name}
     ]
     items.sort(key=lambda view: (view.workload, view.name, view.replica, view.node))
     return VolumeList(items=tuple(items), silent=silent)

@@ -62,4 +62,5 @@ def _of_workload(row: WorkloadRecord, at_ms: int) -> Iterator[tuple[str, str, st
     elif rollout.failed is not None:
         yield str(rollout.failed), "update-failed", f"version {rollout.failed}: {rollout.reason}"
     elif rollout.newest > 1:
-        yield str(row.version), "updated" if rollout.phase is Phase.SETTLED else "deployed", version
+        is_done = rollout.phase is Phase.SETTLED and not row.is_pattern  # its devices only begin now
+        yield str(row.version), "updated" if is_done else "deployed", version

@@ -150,7 +150,7 @@ def workload_view(  # noqa: PLR0913 - listings leave some out
         created_ms=workload.created_ms,
         created_by=workload.created_by,
         spec=shown_spec(_whole(cluster, next_version or workload), with_copies=is_admin),
-        assignments=tuple(_assignment_view(cluster, record) for record in records),
+        assignments=tuple(show_assignment(cluster, record) for record in records),
         placement=placement,
         placement_note=_placement_note(workload) if records and not placement else "",
         succeeded=status.succeeded,
@@ -312,7 +312,8 @@ def _state_of(node_uid: str, nodes: Mapping[str, NodeRecord]) -> NodeState | Non
     return None if node is None else node.state
 
 
-def _assignment_view(cluster: ClusterState, record: AssignmentRecord) -> AssignmentView:
+def show_assignment(cluster: ClusterState, record: AssignmentRecord) -> AssignmentView:
+    """Return the view of one replica on its node."""
     nodes, spec = cluster.nodes, cluster.version(record.workload_id, record.version).spec
     node = nodes.get(record.node_uid)
     is_current = not is_live(record) or node is None or node.state in ONLINE

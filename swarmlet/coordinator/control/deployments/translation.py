@@ -75,7 +75,9 @@ class _Facts:
 
     @cached_property
     def volumes(self) -> Sequence[VolumeView]:
-        return () if self._context.access.scope else self._ask(volumes.listing(self._context)).items
+        if self._context.access.scope:
+            return ()
+        return self._ask(volumes.listing(self._context, fleets=volumes.Fleets.REPORTED)).items
 
     @cached_property
     def folders(self) -> Sequence[FolderView]:

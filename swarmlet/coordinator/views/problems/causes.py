@@ -6,6 +6,8 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from msgspec import UNSET
+
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.store.dismissals import Dismissal
 from swarmlet.coordinator.views.problems.symptoms import Stranded, Symptom
@@ -199,6 +201,7 @@ def _view(
         cause=main.cause,
         recoverable=tuple(one.node.name for one in with_data if one.node),
         note=main.note,
+        fleet=main.fleet or UNSET,
     )
 
 

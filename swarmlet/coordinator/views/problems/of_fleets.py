@@ -30,8 +30,9 @@ def of_fleets(cluster: ClusterState) -> Iterator[Symptom]:
     for app_id, fleet in cluster.apps.fleets.items():
         app = cluster.apps.apps[app_id]
         if list_unstopped(cluster, cluster.apps.find_instance(app.name)):
-            yield from _of_rollout(app, fleet) if cluster is cluster.whole else ()
-            yield from _of_devices(cluster, app, fleet)
+            of_rollout = _of_rollout(app, fleet) if cluster is cluster.whole else ()
+            for symptom in (*of_rollout, *_of_devices(cluster, app, fleet)):
+                yield symptom._replace(fleet=app.name)
 
 
 def _of_rollout(app: App, fleet: Fleet) -> Iterator[Symptom]:

@@ -40,6 +40,7 @@ class Symptom(NamedTuple):
         running: What its workload runs after a failed update, if that was rolled back.
         hindered: The workloads that cannot start because of it.
         is_job: Whether it is the failure of a job that made an update fail.
+        fleet: The fleet that has it.
     """
 
     key: str
@@ -57,6 +58,7 @@ class Symptom(NamedTuple):
     running: Running | None = None
     hindered: tuple[AffectedWorkload, ...] = ()
     is_job: bool = False
+    fleet: str = ""
 
     @property
     def subject(self) -> str:

@@ -265,7 +265,8 @@ async def test_a_page_sees_what_changes_in_the_part_and_nothing_else(tmp_path) -
         async with one.far.session.ws_connect(one.far.url + "/v1/stream", headers=headers) as page:
             topics = [*TOPICS, "logs"]
             for number, topic in enumerate(topics):
-                ref = {"node": "lab-pi", "workload": "served", "logs": f"{WORD}-db"}.get(topic, "")
+                refs = dict.fromkeys(("node", "replicas", "values"), "lab-pi")
+                ref = {**refs, "workload": "served", "logs": f"{WORD}-db"}.get(topic, "")
                 await page.send_json({"id": number, "topic": topic, "ref": ref})
             first: dict[int, str] = {}
             while len(first) < len(topics):
@@ -273,7 +274,7 @@ async def test_a_page_sees_what_changes_in_the_part_and_nothing_else(tmp_path) -
                 first.setdefault(json.loads(text)["id"], text)
                 one.assert_silent(text.replace(f"{WORD}-db", ""))
             closed = {topics[number] for number, text in first.items() if "SWL-716" in text}
-            assert closed == {"events", "pairings"}
+            assert closed == {"events", "pairings", "fleet-data"}
             # Another node comes into the room.
             other = one.secrets[0]
             await one.far.parts.apply(LabelNode, node_uid=other, labels={"room": "lab"})
