@@ -6,7 +6,7 @@ type FieldEvent = Event & { target: HTMLInputElement };
 type Me = { name: string; role: string; exec: boolean; scope?: string };
 type Cluster = { name: string; version: string; local_nodes?: string[] };
 type Cause = { kind?: string; code?: string };
-type Problem = { kind: string; note?: string; nodes: object[]; workloads: { workload_id: string; name: string }[] };
+type Problem = { kind: string; note?: string; fleet?: string; nodes: object[]; workloads: { workload_id: string; name: string }[] };
 type WorkEvent = { sequence: number; at_ms: number; what: string };
 
 type BackupPolicy = { schedule: string; timezone?: string; folder?: string; node?: string; keep?: number };
@@ -29,7 +29,19 @@ type Workload = {
   wanted: number; running: number; succeeded: number; version: number; created_ms: number; remedy?: string; listens: boolean | null;
   spec: Spec; assignments: Replica[]; update?: Update | null; links?: { url: string }[]; network?: { domains: Domain[] };
 };
-type App = { key: string; name: string; single: boolean; state: string; reason: string; workloads: Workload[] };
+type App = { key: string; name: string; single: boolean; state: string; reason: string; workloads: Workload[]; fleet?: Fleet; node?: string; device?: Device };
+type Fleet = {
+  app: string; revision: number; current: number; state: string; canary: string[]; failure: string; reverted: number; total: number; updated: number;
+  states: Record<string, number>; revisions: Record<string, number>;
+  settings: {
+    where?: string[]; variables?: string[];
+    update?: { max_failures?: string; window?: string; healthy_for_s?: number; deadline_s?: number; on_failure?: string };
+  };
+};
+type Device = { node: string; node_uid: string; revision: number; state: string; detail: string; pin: number; offline_ms: number };
+type DeviceData = { key: string; app: string; node: string; size: number; backed_up_ms: number; is_lost: boolean; is_offline: boolean };
+type Values = { node: string; variables: Record<string, string>; secrets: string[]; fleets: Record<string, Device> };
+type NodeReplica = { workload_id: string; name: string; image: string | null; mode: string | null; replica: Replica };
 type Version = {
   version: number; at_ms: number | null; by: string; image: string | null; changes: string[] | null; is_current: boolean;
   failure: string; failed_ms: number | null;
@@ -56,4 +68,4 @@ type Change = {
   remedy: string; unserved: Record<string, string>; domains?: Record<string, string>; left_volumes?: string[]; privileges?: string[];
   exposes?: Exposure[];
 };
-type Plan = { app: string; items: Change[]; warnings: string[] };
+type Plan = { app: string; items: Change[]; warnings: string[]; devices?: number };

@@ -47,7 +47,8 @@ const OF_NOTES = { "node-update": UPDATES, receiver: RECEIVERS };
 export const wayOfError = ({ code, fields = {} }) => OF_ERRORS[code]?.(fields);
 
 /** @param {Problem} problem @returns {Way | undefined} */
-export function wayOfProblem({ kind, note = "", nodes, workloads }) {
+export function wayOfProblem({ kind, note = "", fleet, nodes, workloads }) {
+  if (fleet) return way(kind === "work-failed" ? "Show rollout" : "Show devices", `apps/${encodeURIComponent(fleet)}`);
   if (kind === "note") return OF_NOTES[note];
   if (nodes.length || !workloads.length) return undefined;
   const [first] = workloads;

@@ -1,15 +1,19 @@
 // @ts-check
-// The backups of an app: its schedule, a backup right now, and the list with Restore and Download.
+// The backups of an app, or of one device of a fleet: its schedule, a backup right now, and the list with Restore and Download.
 import { html, useEffect, useState } from "./vendor/preact.js";
 import { ask, askFile, Refusal } from "./wire.js";
 import { cell, counted, Empty, Failure, few, Loading, Moment, saveAs, size, State, Table, useAnswer, useSome, useTask } from "./parts.js";
-import { volumesOf } from "./app_actions.js";
+import { volumesOf, volumesPath } from "./app_actions.js";
 import { Restore, timeOf } from "./backups.js";
 import { useFileChange } from "./file_change.js";
 import { Icon } from "./icon.js";
-import { NoFolder, placesOf, useTransfers } from "./transfers.js";
+import { isAbout, NoFolder, placesOf, useTransfers } from "./transfers.js";
 
 const SHOWN = 30;
+// A folder that more nodes share is one that the devices of a fleet have, and is read only where the app's backups are likely.
+const MOST_SHARING = 20;
+// The folder in which a device of a fleet keeps its last backup before a deployment.
+const BEFORE_DEPLOY = "before-deploy";
 const REFRESH_MS = 30000;
 /** @type {Record<string, string>} */
 const SCHEDULES = { "0 * * * *": "Every hour", "0 4 * * *": "Every night at 04:00", "0 4 * * 0": "Every Sunday at 04:00" };
@@ -29,7 +33,8 @@ function useBackups(name, places, turn) {
     let isHere = true;
     const load = () => places.forEach(async ([title, place]) => {
       const list = await ask("GET", `/v1/folders/${part(place.folder)}/backups?node=${part(place.node)}`).then(
-        ({ items }) => items.filter((/** @type {Backup} */ one) => one.app === name).map((/** @type {Backup} */ one) => ({ ...one, place })), () => null);
+        ({ items }) => items.filter((/** @type {Backup} */ one) => one.app === name).map((/** @type {Backup} */ one) => ({ ...one, place })),
+        () => (place.folder === BEFORE_DEPLOY ? [] : null));
       if (isHere) setLists((before) => ({ ...before, [title]: list }));
     });
     load();
@@ -46,10 +51,10 @@ function useBackups(name, places, turn) {
 
 /**
  * Returns the transfers that were begun on this page, and the app's last one if it still runs or has failed, as a scheduled backup may.
- * @param {App} app @param {{ id: string, ended: boolean, code: string, workloads: string[] }[]} all @param {string[]} begun
+ * @param {App} app @param {{ id: string, ended: boolean, code: string, name: string, workloads: string[] }[]} all @param {string[]} begun
  */
 function notable(app, all, begun) {
-  const last = all.filter(({ workloads }) => app.workloads.some((one) => workloads.includes(one.spec.name))).pop();
+  const last = all.filter((one) => isAbout(app, one)).pop();
   return all.filter((one) => begun.includes(one.id) || (one === last && (!one.ended || one.code)));
 }
 
@@ -63,7 +68,7 @@ async function download({ name, size: bytes, place }) {
 /** @param {{ app: App }} props */
 export function AppBackups({ app }) {
   const [folders, failure] = useAnswer("/v1/folders");
-  const [volumes, , askVolumes] = useAnswer("/v1/volumes");
+  const [volumes, , askVolumes] = useAnswer(volumesPath(app));
   const [turn, setTurn] = useState(0);
   const [begun, setBegun] = useState(/** @type {string[]} */ ([]));
   const [transfers, askTransfers] = useTransfers(() => { askVolumes(); setTurn((before) => before + 1); }, (all) => notable(app, all, begun));
@@ -75,16 +80,20 @@ export function AppBackups({ app }) {
   const task = useTask();
   const [change, confirmation] = useFileChange(app);
   const own = volumesOf(app, volumes?.items || []);
-  const seen = useBackups(own[0]?.backup_name || app.name, placesOf(folders?.items || []), turn);
+  const policy = app.workloads.map((one) => one.spec.backup).find((one) => one?.schedule);
+  const likely = [policy?.node, ...own.map((one) => one.node)];
+  /** @type {{ name: string, nodes: string[] }[]} */
+  const shared = [...(folders?.items || []), ...(app.node ? [{ name: BEFORE_DEPLOY, nodes: [app.node] }] : [])];
+  const read = shared.map((one) => (one.nodes.length > MOST_SHARING ? { ...one, nodes: one.nodes.filter((node) => likely.includes(node)) } : one));
+  const seen = useBackups(own[0]?.backup_name || (app.node ? `${app.name}-${app.node}` : app.name), placesOf(read), turn);
   const [shown, more] = useSome(seen.backups, SHOWN);
   if (!folders) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
   /** @type {[string, Place][]} */
   const places = placesOf(folders.items.filter((/** @type {{ read_only: boolean }} */ one) => !one.read_only));
-  const policy = app.workloads.map((one) => one.spec.backup).find((one) => one?.schedule);
   /** @param {{ items: { id: string }[] }} answer */
   const follow = ({ items }) => { setBegun((before) => [...before, ...items.map(({ id }) => id)]); askTransfers(); setTurn(turn + 1); };
   /** @param {Place} place */
-  const backUp = (place) => task.run("Starting the backup ...", async () => follow(await ask("POST", `/v1/backups/${part(app.name)}`, place)));
+  const backUp = (place) => task.run("Starting the backup ...", async () => follow(await ask("POST", `/v1/backups/${part(app.node ? app.key : app.name)}`, place)));
   /** @param {Found} one */
   const row = (one) => html`<tr key="${one.place.node}/${one.place.folder}/${one.name}"><th scope="row">${timeOf(one)} <${Moment} ms=${one.made_ms} /></th>
     ${cell("Status", html`<${State} of=${one.verified ? "succeeded" : "idle"} words=${one.verified ? "verified" : "stored"} />`)}
@@ -93,7 +102,7 @@ export function AppBackups({ app }) {
       <button type="button" aria-label="Download the backup of ${timeOf(one)}"
         onClick=${() => task.run(`Downloading ${size(one.size)} ...`, () => download(one))}><${Icon} name="download" />Download</button></td></tr>`;
   return html`<div>${!volumes && html`<${Loading} />`}${volumes && own.length === 0 && html`<p class="panel">This app has no volumes, so there is nothing to back up.</p>`}
-      ${own.length > 0 && (places.length ? html`<${Schedule} key=${JSON.stringify(policy)} app=${app} policy=${policy} places=${places} volumes=${own} backUp=${backUp} change=${change} />`
+      ${own.length > 0 && (places.length ? html`<${app.node ? DeviceBackup : Schedule} key=${JSON.stringify(policy)} app=${app} policy=${policy} places=${places} volumes=${own} backUp=${backUp} change=${change} />`
     : html`<div class="panel notice"><${NoFolder} /></div>`)}</div>
     ${confirmation}
     <div class="heading"><h2>Backups</h2><span role="status" class="quiet">${task.busy}</span></div>
@@ -103,14 +112,25 @@ export function AppBackups({ app }) {
     <div>${seen.unread.length > 0 && html`<p class="warn">This list may be incomplete, because ${few(seen.unread, 3)} cannot be read now.</p>`}
       ${shown.length ? html`<${Table} name="Backups" columns=${["Created", "Status", "Size", "Folder", "Action"]}>${shown.map(row)}<//>${more}
         <p class="quiet">Backups are not encrypted, and contain any passwords in the app's environment.</p>`
-    : !seen.isLoading && html`<${Empty} icon="archive" title="No backups yet">A backup has the app's volumes and its settings, and can be restored on any node.<//>`}</div>`;
+    : !seen.isLoading && html`<${Empty} icon="archive" title="No backups yet">${app.node ? "A backup has the volumes of this device."
+    : "A backup has the app's volumes and its settings, and can be restored on any node."}<//>`}</div>`;
+}
+
+/** The schedule belongs to the whole fleet. @param {{ app: App, places: [string, Place][], backUp: (place: Place) => void }} props */
+function DeviceBackup({ app, places, backUp }) {
+  const [title, setTitle] = useState((places.find(([, place]) => place.node !== app.node) || places[0])[0]);
+  const [, place] = places.find(([one]) => one === title) || places[0];
+  return html`<div class="panel fields"><label>Folder <select value=${title} onChange=${(/** @type {FieldEvent} */ event) => setTitle(event.target.value)}>
+      ${places.map(([one]) => html`<option key=${one} value=${one}>${one}</option>`)}</select></label>
+    <button type="button" onClick=${() => backUp(place)}><${Icon} name="archive" />Back up now</button>
+    <a class="button" href="#/apps/${part(app.name)}/backups">Schedule of the fleet</a></div>`;
 }
 
 /**
- * @param {{ app: App, policy?: BackupPolicy, places: [string, Place][], volumes: Volume[], backUp: (place: Place) => void,
+ * @param {{ app: App, policy?: BackupPolicy, places: [string, Place][], volumes: { node: string, leftover?: boolean }[], backUp: (place: Place) => void,
  *   change: (edit: object, byHand: string) => void }} props
  */
-function Schedule({ app, policy, places, volumes, backUp, change }) {
+export function Schedule({ app, policy, places, volumes, backUp, change }) {
   const homes = new Set(volumes.filter((one) => !one.leftover).map((one) => one.node));
   const usual = places.find(([, place]) => (policy ? place.folder === policy.folder && [place.node, undefined].includes(policy.node) : !homes.has(place.node)));
   const [title, setTitle] = useState((usual || places[0])[0]);
@@ -130,7 +150,7 @@ function Schedule({ app, policy, places, volumes, backUp, change }) {
   return html`<div class="heading"><div class="tools"><h2>Schedule</h2><${State} of=${policy && !isStopped ? "running" : "ailing"} words=${!policy ? "off" : isStopped ? "paused" : "on"} /></div>
       <button type="button" onClick=${() => backUp(place)}><${Icon} name="archive" />Back up now</button></div>
     <form class="panel" aria-label="Backup schedule" onSubmit=${submit}>
-      <p>${policy ? `${SCHEDULES[policy.schedule] || `On the cron schedule ${policy.schedule}`} (${timezone}), keeping the last ${counted(policy.keep || 7, "backup")}. Older ones, including those that you made by hand, are deleted after a scheduled backup.`
+      <p>${policy ? `${SCHEDULES[policy.schedule] || `On the cron schedule ${policy.schedule}`} (${timezone}), keeping the last ${counted(policy.keep || 7, "backup")}${app.fleet ? " of each device" : ""}. Older ones, including those that you made by hand, are deleted after a scheduled backup.`
     : `${app.name} is not backed up automatically. Times are in ${timezone}.`}</p>
       <div class="fields"><label>How often <select value=${isCustom ? "" : schedule} onChange=${choose}>
           ${Object.entries(SCHEDULES).map(([times, words]) => html`<option value=${times}>${words}</option>`)}<option value="">Custom</option></select></label>

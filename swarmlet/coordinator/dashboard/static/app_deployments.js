@@ -21,7 +21,7 @@ async function revisionsOf(app) {
 }
 
 /** @param {App} app @param {number} revision */
-const rollBack = (app, revision) => (app.single ? ask("POST", `/v1/workloads/${app.workloads[0].workload_id}/rollback`, { version: revision })
+export const rollBack = (app, revision) => (app.single ? ask("POST", `/v1/workloads/${app.workloads[0].workload_id}/rollback`, { version: revision })
   : ask("POST", `/v1/applications/${encodeURIComponent(app.name)}/rollback`, { revision }));
 
 /** Returns the parts of a revision whose services the app still has, each with its workload. @param {App} app @param {Revision} revision */
@@ -32,14 +32,14 @@ const failureOf = (app, revision) => revision.failure
   || (revision.is_current && workloadsOf(app, revision).find(({ part, workload }) => workload.update?.failed === part.version)?.workload.update?.reason);
 
 /** @param {RevisionPart} part */
-function changesOf({ service, change, version, image, changes }) {
+export function changesOf({ service, change, version, image, changes }) {
   if (change === "remove") return html`<p><strong>${service}</strong> removed</p>`;
   const text = changes ? changes.join(", ") || "restart" : change === "create" ? `created${image ? ` from ${shortImage(image)}` : ""}` : shortImage(image);
   return html`<p><strong>${service}</strong> <span class="quiet">version ${version} ·</span> ${text}</p>`;
 }
 
 /** Returns what a rollback does, in words. @param {RevisionPart[]} parts */
-function describeRollback(parts) {
+export function describeRollback(parts) {
   const back = parts.filter(({ change }) => change !== "remove").map(({ service, version, image }) => `version ${version} of ${service}${image ? ` (${shortImage(image)})` : ""}`);
   const ending = parts.filter(({ change }) => change === "remove").map(({ service }) => service);
   const steps = [back.length && `deploys ${few(back, 6)} again`, ending.length && `stops ${few(ending, 6)}`].filter(Boolean);
@@ -70,19 +70,25 @@ function lastChangeOf(app, newest) {
   return { changes, isNewest };
 }
 
+/** Returns the revisions of an app, and asks again whenever `sign` changes. @param {App} app @param {string} sign */
+export function useRevisions(app, sign) {
+  const [seen, setSeen] = useState(/** @type {{ revisions?: Revision[], failure?: Refused }} */ ({}));
+  useEffect(() => {
+    let isHere = true;
+    revisionsOf(app).then((items) => isHere && setSeen({ revisions: items }), (why) => isHere && setSeen((before) => ({ ...before, failure: why })));
+    return () => { isHere = false; };
+  }, [sign]);
+  return seen;
+}
+
 /** @param {{ app: App }} props */
 export function Deployments({ app }) {
-  const [{ revisions, failure }, setSeen] = useState(/** @type {{ revisions?: Revision[], failure?: Refused }} */ ({}));
+  const { revisions, failure } = useRevisions(app, app.workloads.map((one) => `${one.workload_id} ${one.version} ${JSON.stringify(one.spec)} ${JSON.stringify(one.update)}`).join());
   const [asked, setAsked] = useState(0);
   const task = useTask();
   const may = useMay();
   const mayChange = may("operator") && app.state !== "stopped";
   const events = useEvents(may("viewer", true) ? app.workloads.map((one) => one.workload_id) : []);
-  useEffect(() => {
-    let isHere = true;
-    revisionsOf(app).then((items) => isHere && setSeen({ revisions: items }), (why) => isHere && setSeen((before) => ({ ...before, failure: why })));
-    return () => { isHere = false; };
-  }, [app.workloads.map((one) => `${one.workload_id} ${one.version} ${JSON.stringify(one.spec)} ${JSON.stringify(one.update)}`).join()]);
   if (!revisions) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
   const chosen = revisions.find((one) => one.revision === asked);
   const last = revisions[0] && lastChangeOf(app, revisions[0]);

@@ -3,11 +3,11 @@
 import { html, useEffect, useState } from "./vendor/preact.js";
 import { ask } from "./wire.js";
 import { cell, Failure, few, Moment, percent, size, Table, useAnswer, useMay } from "./parts.js";
-import { volumesOf } from "./app_actions.js";
+import { volumesOf, volumesPath } from "./app_actions.js";
 import { liveReplicas, nodesOf, ownName, pageOf } from "./apps.js";
 import { Graph, SpanChoice, SPANS } from "./graph.js";
 import { Icon } from "./icon.js";
-import { useTransfers } from "./transfers.js";
+import { isAbout, useTransfers } from "./transfers.js";
 import { useUsage } from "./usage.js";
 import { replicasOf, shownReplica, WorkState } from "./work.js";
 
@@ -16,22 +16,22 @@ const MOST_MEASURED = 50;
 const MOST_GRAPHED = 12;
 const REFRESH_MS = 10000;
 
-/** @param {{ app: App }} props */
-export function Overview({ app }) {
+/** `children` stand below the services. @param {{ app: App, children?: unknown }} props */
+export function Overview({ app, children }) {
   const may = useMay();
   const graphed = app.workloads.filter((one) => one.state !== "succeeded").slice(0, MOST_GRAPHED);
-  return html`<div>${may("viewer", true) && html`<${Operations} app=${app} />`}</div><h2>Services</h2>
-    <${Table} name="Services" columns=${["Service", "Status", "Replicas", "Node", "Image", "Restarts", "CPU", "Memory", "Action"]}>
-      ${app.workloads.map((one) => html`<${Service} key=${one.workload_id} app=${app} of=${one} hasShell=${may("operator")} />`)}<//>
+  return html`<div>${may("viewer", true) && html`<${Operations} app=${app} />`}</div>
+    <div>${app.workloads.length > 0 && html`<h2>Services</h2>
+      <${Table} name="Services" columns=${["Service", "Status", "Replicas", ...(app.node ? [] : ["Node"]), "Image", "Restarts", "CPU", "Memory", "Action"]}>
+        ${app.workloads.map((one) => html`<${Service} key=${one.workload_id} app=${app} of=${one} hasShell=${may("operator")} />`)}<//>`}</div>
+    <div>${children}</div>
     <div><${Usage} of=${graphed} /></div>
     <div>${may("viewer", true) && html`<${Volumes} app=${app} />`}</div>`;
 }
 
 /** The backup, restore or move of an app that is in progress. @param {{ app: App }} props */
 function Operations({ app }) {
-  /** @param {{ ended: boolean, workloads: string[] }} one */
-  const isShown = ({ ended, workloads }) => !ended && app.workloads.some((one) => workloads.includes(one.spec.name));
-  return useTransfers(() => {}, (all) => all.filter(isShown))[0];
+  return useTransfers(() => {}, (all) => all.filter((one) => !one.ended && isAbout(app, one)))[0];
 }
 
 /** @param {{ app: App, of: Workload, hasShell: boolean }} props */
@@ -43,7 +43,7 @@ function Service({ app, of: one, hasShell }) {
   const total = (values) => (values.length ? values.reduce((sum, value) => sum + value) : null);
   const name = ownName(one);
   return html`<tr><th scope="row"><a href="#/workloads/${one.workload_id}"><strong>${name}</strong></a></th>
-    ${cell("Status", html`<${WorkState} of=${one} />`)}${cell("Replicas", replicasOf(one))}${cell("Node", few(nodesOf([one]), 2) || "–")}
+    ${cell("Status", html`<${WorkState} of=${one} />`)}${cell("Replicas", replicasOf(one))}${!app.node && cell("Node", few(nodesOf([one]), 2) || "–")}
     ${cell("Image", html`<code>${one.spec.image?.split("@")[0] || one.spec.command[0]}</code>`, "text")}
     ${cell("Restarts", total(liveReplicas(one).map((replica) => shownReplica(one, replica).restarts)) ?? "–")}
     ${cell("CPU", percent(total(shares)))}${cell("Memory", size(total(used.map(({ memory_mb: mb }) => mb * 1e6))))}
@@ -95,7 +95,7 @@ export function LastBackup({ of: one }) {
 
 /** @param {{ app: App }} props */
 function Volumes({ app }) {
-  const [found] = useAnswer("/v1/volumes");
+  const [found] = useAnswer(volumesPath(app));
   const volumes = volumesOf(app, found?.items || []);
   return volumes.length > 0 && html`<h2>Volumes</h2><${Table} name="Volumes" columns=${["Volume", "Node", "Size", "Last backup"]}>
     ${volumes.map((one) => html`<tr key="${one.node_uid}/${one.workload}/${one.replica}/${one.name}">

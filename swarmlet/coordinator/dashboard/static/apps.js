@@ -3,6 +3,7 @@
 import { html } from "./vendor/preact.js";
 import { useTopic } from "./wire.js";
 import { counted, Empty, Failure, few, inOrder, Loading, look, shortImage, State, Tabs, useMay, useSome } from "./parts.js";
+import { describeFleet, fleetState } from "./fleets.js";
 import { Icon } from "./icon.js";
 import { Find, found } from "./search.js";
 import { Links, modeOf, OVER, stateOf } from "./work.js";
@@ -11,13 +12,15 @@ const SHOWN = 50;
 const TONES = ["bad", "warn", "busy", "good", "calm"];
 
 /** @param {{ key: string }} app */
-export const pageOf = (app, tab = "") => `#/apps/${encodeURIComponent(app.key)}${tab && `/${tab}`}`;
+export const pageOf = (app, tab = "") => `#/apps/${encodeURIComponent(app.key).replace("%40", "@")}${tab && `/${tab}`}`;
 
 /** @param {Workload} one */
-export const ownName = (one) => one.name.slice(one.name.lastIndexOf("/") + 1);
+export const ownName = (one) => one.name.slice(one.name.lastIndexOf("/") + 1).split("@")[0];
 
 /** Returns the state of an app. A running app is not green while it lacks a replica or is being updated. @param {App} app */
 export function appState(app) {
+  if (app.node) return app.device?.state || "stopped";
+  if (app.fleet && !["stopping", "stopped"].includes(app.state)) return fleetState(app.fleet);
   if (!["running", "starting"].includes(app.state)) return app.state;
   const states = app.workloads.map((one) => (one.down && modeOf(one) === "cron" ? "ailing" : stateOf(one)));
   return ["down", "ailing", "updating"].find((state) => states.includes(state)) || app.state;
@@ -42,7 +45,7 @@ export function useApps() {
 /** Marks an app whose last update failed, even if that problem was dismissed. @param {{ app: App, problems: Problem[] }} props */
 export function FailedUpdate({ app, problems }) {
   const failed = problems.filter(({ kind }) => kind === "update-failed").flatMap(({ workloads }) => workloads.map((one) => one.workload_id));
-  return app.workloads.some((one) => failed.includes(one.workload_id))
+  return (app.fleet ? !app.node && Boolean(app.fleet.failure) : app.workloads.some((one) => failed.includes(one.workload_id)))
     && html`<a class="mark warn" href=${pageOf(app, "deployments")}><${Icon} name="triangle-alert" />last update failed</a>`;
 }
 
@@ -61,7 +64,7 @@ export function Apps({ query }) {
   const problems = [...(useTopic("problems").rows?.values() || [])];
   if (!apps && !failure) return html`<${Loading} />`;
   /** @param {App} app */
-  const describe = (app) => `${app.name} state:${appState(app)} ${nodesOf(app.workloads).map((name) => `node:${name}`).join(" ")}
+  const describe = (app) => `${app.name} ${app.fleet ? "fleet" : ""} state:${appState(app)} ${nodesOf(app.workloads).map((name) => `node:${name}`).join(" ")}
     ${app.workloads.map((one) => `${one.name} image:${one.spec.image || ""}`).join(" ")}`;
   const list = found(apps || [], query.find, describe);
   return html`<${AppsHeading} current="apps" />
@@ -82,10 +85,11 @@ function Row({ app, problems }) {
   const [first] = app.workloads;
   const nodes = nodesOf(app.workloads);
   const what = app.workloads.length > 1 ? counted(app.workloads.length, "service") : shortImage(first.spec.image) || "command";
+  const summary = app.fleet ? describeFleet(app.fleet) : app.reason;
   const reachable = app.workloads.find((one) => one.running && one.links?.some(({ url }) => url.startsWith("http")));
   return html`<li><span class="badge ${look(appState(app))[0]}"><${Icon} name=${app.workloads.length > 1 ? "boxes" : "box"} /></span>
     <div><a href=${pageOf(app)}><strong>${app.name}</strong></a> <${FailedUpdate} app=${app} problems=${problems} />
-      <p class="quiet clipped" title=${app.reason}>${app.reason || `${what}${nodes.length ? ` on ${few(nodes, 3)}` : ""}`}</p></div>
+      <p class="quiet clipped" title=${summary}>${summary || `${what}${nodes.length ? ` on ${few(nodes, 3)}` : ""}`}</p></div>
     <${State} of=${appState(app)} />
     <span class="tools">${reachable && html`<${Links} of=${reachable} most=${1} />`}</span></li>`;
 }

@@ -34,13 +34,13 @@ function told(key, value, usual = {}) {
   return key === "size" ? size(value) : String(value);
 }
 
-/** Returns what was asked for, as pairs of a name and a value. */
-export function asked(spec) {
+/** Returns what was asked for, as pairs of a name and a value; commands know the workload by `name`. */
+export function asked(spec, name = spec.name) {
   const said = Object.entries({ ...spec, ...spec.resources }).filter(([key, value]) => !LEFT_OUT.includes(key) && isSaid(value, USUAL[key]));
   return [
     ["Command", spec.command.length ? html`<${Command} text=${line(spec.command)} />` : ""],
     ...said.map(([key, value]) => [called(key).replace(/^./, (first) => first.toUpperCase()), told(key, value, USUAL[key])]),
     ["Environment", Object.keys(spec.env).join(", ")],
-    ["", html`<${Command} text="stratoswarm inspect ${spec.name}" />`],
+    ["", html`<${Command} text="stratoswarm inspect ${name}" />`],
   ];
 }

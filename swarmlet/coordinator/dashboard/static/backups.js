@@ -12,7 +12,7 @@ const part = encodeURIComponent;
 
 export function Backups() {
   const [found, failure] = useAnswer("/v1/folders");
-  const [volumes, , askVolumes] = useAnswer("/v1/volumes");
+  const [volumes, , askVolumes] = useAnswer("/v1/volumes?fleets=false");
   const [transfers, askTransfers] = useTransfers(askVolumes);
   const [title, setTitle] = useState("");
   const [asked, setAsked] = useState(null);
@@ -44,10 +44,11 @@ function Folder({ place, choose }) {
 
 /** Returns the application and the time of a backup, which stand in the file after its first header. */
 async function describe(file) {
-  const start = await file.slice(512, 4096).text();
+  const start = await file.slice(512, 65536).text();
   const [, app, made] = /"name": "([a-z0-9-]+)",\s+"made_ms": (\d+)/.exec(start) || [];
   if (!app) throw { what: `${file.name} is not a backup of an app, or it was compressed` };
-  return { app, made_ms: Number(made) };
+  const [, origin] = /"origin": \{\s+"app": "([^"]+)"/.exec(start) || [];
+  return { app, made_ms: Number(made), origin: { app: origin } };
 }
 
 /** Uploads a backup to the coordinator, piece by piece. */
@@ -90,8 +91,33 @@ const nodesOf = (volumes) => [...new Set(volumes.map((one) => one.node))];
 const lastUsed = (volumes) => [...new Map([...volumes].sort((a, b) => Boolean(a.used_by) - Boolean(b.used_by) || a.used_ms - b.used_ms)
   .map((one) => [`${one.workload}/${one.replica}/${one.name}`, one])).values()];
 
-/** Asks before a restore. Without `present` volumes it replaces nothing, so data that the page missed makes the coordinator refuse. */
-export function Restore({ backup, present, begun, close }) {
+/** Asks before a restore. */
+export const Restore = (props) => html`<${props.backup.origin?.app?.includes("@") ? DeviceRestore : AppRestore} ...${props} />`;
+
+/** A device of a fleet gets back only its data: it keeps its revision, and has no copy under another name. */
+function DeviceRestore({ backup, begun, close }) {
+  const [app, source] = backup.origin.app.split("@");
+  const [change, failure] = useChange();
+  const [typed, setTyped] = useState(source);
+  const form = useRef(null);
+  useEffect(() => { form.current.focus(); }, []); // it may stand far from its button
+  const to = typed.trim();
+  const send = async (isDryRun) => {
+    const answer = form.current.reportValidity() && await change("POST", backup.path, { ...backup.place, to, replace: true, dry_run: isDryRun });
+    if (answer && !isDryRun) close();
+    if (answer) begun(answer);
+  };
+  return html`<form class="panel confirm steps" tabindex="-1" ref=${form} aria-label="Restore ${app} on a device" onSubmit=${(event) => { event.preventDefault(); send(false); }}>
+    <p>The device will get the data that ${app} had on ${source} on ${timeOf(backup)}. It keeps its revision, and no other device changes.</p>
+    <label>Restore on device <input required pattern=".*\\S.*" value=${typed} autocapitalize="none" spellcheck=${false} onInput=${(event) => setTyped(event.target.value)} /></label>
+    <p aria-live="polite"><strong>The current data of ${app} on ${to || "that device"} will be deleted permanently.</strong></p>
+    <div class="tools"><button class="danger">Restore ${app} on ${to}</button>
+      <button type="button" onClick=${() => send(true)}>Check without restoring</button><button type="button" onClick=${close}>Cancel</button></div>
+    <${Failure} why=${failure} /></form>`;
+}
+
+/** Without `present` volumes it replaces nothing, so data that the page missed makes the coordinator refuse. */
+function AppRestore({ backup, present, begun, close }) {
   const [change, failure] = useChange();
   const [chosen, setChosen] = useState("");
   const [copy, setCopy] = useState("");

@@ -3,6 +3,7 @@ import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 import { Empty, Failure, Moment, useMay } from "./parts.js";
 import { check, deploy, fileOf, translate } from "./deploying.js";
 import { Editor } from "./editor.js";
+import { FleetDeployed } from "./fleet_rollout.js";
 import { Icon } from "./icon.js";
 import { Plan, Warnings } from "./plan.js";
 import { Preparing, Rollout } from "./rollout.js";
@@ -101,7 +102,7 @@ export function Deploy({ query: { edit: id = "" }, app }) {
     work({ preparing: { name, text: "Preparing ..." } }, async (show) => {
       const done = await deploy(checked, (text, arriving) => show({ preparing: { name, text, arriving } }), mayKeep);
       drafts.delete(key);
-      setFile((deployed) => ({ ...deployed, base: deployed.text }));
+      setFile((deployed) => ({ ...deployed, base: deployed.text, canary: "" }));
       return { done: { ...done, name } };
     });
   };
@@ -145,7 +146,7 @@ export function Deploy({ query: { edit: id = "" }, app }) {
       ${Object.keys(seen).length === 0 && !file.read_only && html`<${Idle} isEmpty=${!file.text && !app} begin=${(text) => edit({ text })} />`}
       <div aria-live="polite">${seen.busy && html`<p class="quiet">${seen.busy}</p>`}<${Failure} why=${seen.failure} />
         ${seen.checked && html`<${Checked} of=${seen.checked} file=${file} selectLine=${selectLine} deploy=${deployIt}
-          choose=${(choice) => checkIt(edit({ ...file, ...choice }))} prune=${(isOn) => checkIt(file, isOn)} />`}</div>
+          choose=${(choice, prunes) => checkIt(edit({ ...file, ...choice }), prunes)} prune=${(isOn) => checkIt(file, isOn)} />`}</div>
       ${seen.preparing && html`<${Preparing} ...${seen.preparing} />`}
       ${seen.done && html`<${Deployed} of=${seen.done} hasLink=${!app} />`}
     </div></div>`;
@@ -165,9 +166,13 @@ function Idle({ isEmpty, begin }) {
 }
 
 function Checked({ of: checked, file, selectLine, choose, prune, deploy: deployIt }) {
+  const [isEdited, setEdited] = useState(false);
   const isAdmin = useMay()("admin", true);
   const asksForHost = checked.needs_privileges || checked.failure?.code === "SWL-553" || file.privileged;
   const { plan } = checked;
+  const fleet = checked.request?.fleet;
+  // Without a plan the refusal may be about devices that no longer match.
+  const mayPrune = checked.request && (checked.request.prune || checked.failure?.next?.includes("--prune") || plan?.items.some(({ change }) => change === "gone"));
   return html`<${Failure} why=${checked.failure} />
     ${checked.faults.length > 0 && html`<h2>Errors to fix</h2><ul class="rows">${checked.faults.map((one) => html`<li>
       <button type="button" onClick=${() => selectLine.current(one.line)}>Line ${one.line}</button>${" "}
@@ -177,14 +182,26 @@ function Checked({ of: checked, file, selectLine, choose, prune, deploy: deployI
       Grant the privileges that this app requests. They are equivalent to root on its node.</label></p>`
     : html`<p>This app requests privileges on its node, which only an administrator can grant.</p>`)}
     ${checked.shared_later?.length > 0 && html`<${SharedLater} paths=${checked.shared_later} given=${file} choose=${choose} />`}
-    ${plan && html`<${Plan} of=${plan} />`}
+    ${plan && html`<${Plan} of=${plan} where=${fleet?.where} />`}
     <${Warnings} list=${[...checked.warnings, ...(plan?.warnings || [])]} />
-    ${plan && html`<div class="tools"><button class="primary" onClick=${() => deployIt(checked)}><${Icon} name="rocket" />Deploy</button>
-      ${checked.request && plan.items.some(({ change }) => ["gone", "remove"].includes(change)) && html`<label><input type="checkbox"
-        checked=${checked.request.prune} onChange=${(event) => prune(event.target.checked)} /> Stop services that are not in the file</label>`}</div>`}`;
+    ${fleet && html`<${TestDevices} given=${file.canary} choose=${(canary) => choose({ canary }, checked.request.prune)} setEdited=${setEdited} />`}
+    ${(plan || mayPrune) && html`<div class="tools">
+      ${plan && html`<button class="primary" disabled=${isEdited} onClick=${() => deployIt(checked)}><${Icon} name="rocket" />${file.canary && fleet ? "Deploy to test devices" : "Deploy"}</button>`}
+      ${mayPrune && html`<label><input type="checkbox" checked=${checked.request.prune} onChange=${(event) => prune(event.target.checked)} />${" "}
+        Stop services that are not in the file${fleet && ", and stop the app on devices that no longer match"}</label>`}</div>`}`;
 }
 
-function Deployed({ of: { app, name, items, warnings }, hasLink }) {
+/** The conditions for the devices that get a deployment first. A change of them needs another check. */
+function TestDevices({ given = "", choose, setEdited }) {
+  const [text, setText] = useState(given);
+  const edit = ({ target: { value } }) => { setText(value); setEdited(value.trim() !== given); };
+  return html`<form class="fields test-devices" onSubmit=${(event) => { event.preventDefault(); choose(text.trim()); }}>
+    <label class="grows">Deploy to test devices first (optional) <input value=${text} placeholder="ring==test" spellcheck=${false} autocapitalize="none" onInput=${edit} /></label>
+    ${text.trim() !== given && html`<button class="primary">Check again</button>`}</form>`;
+}
+
+function Deployed({ of: { app, name, items, warnings, devices }, hasLink }) {
+  if (devices !== undefined) return html`<${FleetDeployed} name=${app} /><${Warnings} list=${warnings} />`;
   const changes = items.filter(({ change }) => !["remove", "gone"].includes(change));
   const key = app && !app.includes(",") ? app : changes[0]?.workload_id;
   return html`<${Rollout} name=${name} changes=${changes}>

@@ -7,8 +7,8 @@ const COPY_MS = 500;
 
 /**
  * @typedef {{ text: string, variables: string, project: string, privileged?: boolean, hasPrivileges?: boolean, useShared?: boolean,
- *   noCopy?: string[] }} Pasted A file with the choices that were made for it.
- * @typedef {{ app: string, workloads: { together?: object, pull?: string }[], copies?: object[], confirmed?: object }} DeployRequest
+ *   noCopy?: string[], canary?: string }} Pasted A file with the choices that were made for it.
+ * @typedef {{ app: string, workloads: { together?: object, pull?: string }[], copies?: object[], confirmed?: object, fleet?: object }} DeployRequest
  * @typedef {{ deployment: DeployRequest, objects?: object[], stop?: string[] }} Part
  * @typedef {{ request?: DeployRequest, namespaces: Part[], secrets: Record<string, string>, contents: Record<string, string>,
  *   compose: string, given: { text: string }, plan?: Plan }} Translation
@@ -64,10 +64,11 @@ async function eachPart(checked, act) {
   /** @type {Plan} */
   const all = { app: "", items: [], warnings: [] };
   for (const part of partsOf(checked)) {
-    const { app, items, warnings } = await act(part);
+    const { app, items, warnings, devices } = await act(part);
     const ended = items.map((one) => (one.change === "gone" && part.stop?.includes(one.workload_id) ? { ...one, change: "remove" } : one));
     all.items.push(...ended.filter((one) => !part.objects || one.change !== "gone"));
     all.warnings.push(...warnings);
+    all.devices = devices;
     all.app = [all.app, app].filter(Boolean).join(", ");
   }
   return all;
@@ -79,6 +80,7 @@ export async function check(file, prune) {
   if (found.faults.length) return found;
   // Without `privileged` the coordinator refuses any privilege that the app does not have yet.
   if (found.request) Object.assign(found.request, { prune, privileged: file.privileged || undefined });
+  if (found.request?.fleet && file.canary) found.request.canary = file.canary.split(",").map((one) => one.trim()).filter(Boolean);
   /** @param {Part} part */
   const tryOut = async ({ deployment }) => ask("POST", "/v1/deployments", { ...await asTrial(deployment, found.secrets), dry_run: true });
   try { return { ...found, plan: await eachPart(found, tryOut) }; } catch (failure) { return { ...found, failure }; }

@@ -30,7 +30,7 @@ function Event({ of: one }) {
   const subject = one.workload ? html`<a href="#/workloads/${one.workload_id}">${one.workload}</a>`
     : one.node && html`<a href="#/nodes/${encodeURIComponent(one.node)}">${one.node}</a>`;
   return html`<li class="event"><${Moment} ms=${one.at_ms} /><p>${subject}${one.source === "gossip" && one.node ? ", as other nodes see it: " : " "}
-    <span class=${["bad", "warn"].includes(tone) ? tone : ""}>${words}</span>${one.workload && one.node && ` on ${one.node}`}${one.detail && html`<span class="quiet"> · ${one.detail}</span>`}</p></li>`;
+    <span class=${["bad", "warn"].includes(tone) ? tone : ""}>${words}</span>${one.workload && one.node && !one.workload.includes("@") && ` on ${one.node}`}${one.detail && html`<span class="quiet"> · ${one.detail}</span>`}</p></li>`;
 }
 
 const Change = ({ of: one }) => html`<li class="event"><${Moment} ms=${one.at_ms} /><p>${one.sentence ?? `${one.actor}: ${one.action} ${one.called || one.subject}`}

@@ -4,7 +4,7 @@ import { ask, begin, connect, hasCode, hasRows, isRelayed, keepUser, lastUser, r
 import { Command, Failure, grantOf, lazy, Loading, Me, useCluster, useMay } from "./parts.js";
 import { routeOf } from "./search.js";
 import { Apps } from "./apps.js";
-import { Fleet, Nodes } from "./fleet.js";
+import { Home, Nodes } from "./home.js";
 import { Events } from "./events.js";
 import { MENU, SideBar } from "./menu.js";
 
@@ -15,7 +15,7 @@ const Workloads = lazy(() => import("./workloads.js"), "Workloads");
 
 /** Pages by the first word of the address behind `#/`; they get the rest of it as `path`, and its options as `query`. */
 const PAGES = {
-  "": Fleet, nodes: (route) => html`<${route.path[0] ? Node : Nodes} ...${route} />`,
+  "": Home, nodes: (route) => html`<${route.path[0] ? Node : Nodes} ...${route} />`,
   apps: (route) => html`<${route.path[0] ? AppPage : Apps} ...${route} />`,
   workloads: (route) => html`<${route.path[0] ? Workload : Workloads} ...${route} />`, run: lazy(() => import("./run.js"), "Run"),
   shell: lazy(() => import("./terminal.js"), "Shell"), events: Events,

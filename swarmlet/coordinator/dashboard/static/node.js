@@ -8,8 +8,9 @@ import {
 import { History } from "./events.js";
 import { Graph, SpanChoice, SPANS } from "./graph.js";
 import { Icon } from "./icon.js";
+import { NodeValues, useValues } from "./node_values.js";
+import { NodeFleets, NodeWork } from "./node_work.js";
 import { Selection } from "./selection.js";
-import { App, OVER } from "./work.js";
 
 // Each with what its axis reaches at least: below that, marks at different heights would read alike.
 const GRAPHS = [
@@ -19,23 +20,27 @@ const GRAPHS = [
 
 export function Node({ path: [ref] }) {
   const { rows, failure } = useTopic("node", ref);
-  const workloads = useTopic("workloads").rows;
+  const values = useValues(ref);
+  const [removal, setRemoval] = useState(null);
   const at = useClock(5000);
   const may = useMay();
+  if (removal) return html`<${Removed} ...${removal} />`;
   if (failure) return html`<h1>${ref}</h1><${Failure} why=${failure} />`;
   const node = [...(rows?.values() || [])][0];
   if (!node) return html`<${Loading} />`;
   const { hardware } = node.profile;
-  const work = [...(workloads?.values() || [])].filter((one) => one.assignments.some((place) => place.node === node.name && !OVER.includes(place.state)));
+  const isDevice = Object.keys(values?.fleets || {}).length > 0;
+  const hasValues = isDevice || Object.keys(values?.variables || {}).length > 0 || values?.secrets.length > 0;
+  const removed = ({ shared_secrets: names }) => { if (names) setRemoval({ node: node.name, names }); else location.hash = "#/nodes"; };
   return html`
     <p class="crumbs"><a href="#/nodes">Nodes</a><${Icon} name="chevron-right" /></p><h1>${node.name}</h1>
     <p><${State} of=${mood(node)} /> <span class="quiet">${ago(node.since_ms, at)} · ${node.reason}</span></p>
-    ${node.next_step && html`<div class="panel"><${Advice} text=${node.next_step} /></div>`}
-    ${may("operator", true) && html`<${Actions} node=${node} isAdmin=${may("admin")} />`}
+    <div class="notes">${node.next_step && html`<div class="panel"><${Advice} text=${node.next_step} /></div>`}</div>
+    ${may("operator", true) && html`<${Actions} node=${node} isAdmin=${may("admin")} isDevice=${isDevice} removed=${removed} />`}
+    <div>${values && html`<${NodeFleets} values=${values} />`}</div>
+    <div><${NodeWork} uid=${node.node_uid} /></div>
+    <div>${hasValues && html`<${NodeValues} node=${ref} />`}</div>
     <${Measured} key=${node.node_uid} uid=${node.node_uid} />
-    <h2>Workloads</h2>
-    ${work.length ? html`<ul class="rows">${work.map((one) => html`<li key=${one.workload_id}><${App} of=${one} isWhole /></li>`)}</ul>`
-    : html`<p class="quiet">No workloads run on this node</p>`}
     ${may("viewer", true) && html`<${History} key=${node.node_uid} id=${node.node_uid} />`}
     <h2>Details</h2>
     <${Facts} of=${[
@@ -52,22 +57,29 @@ export function Node({ path: [ref] }) {
     ${may("viewer", true) && html`<p class="quiet">Agent logs: <${Command} text="stratoswarm nodes logs ${node.name}" /></p>`}`;
 }
 
+const Removed = ({ node, names }) => html`<h1>${node} is removed</h1>
+  <p class="panel">${node} has had these secrets of the cluster: <strong>${names.join(", ")}</strong>. If it was lost or stolen, change them.</p>
+  <p class="tools"><a class="button" href="#/storage/secrets">Show secrets</a><a class="button" href="#/nodes">Show nodes</a></p>`;
+
 /** Changes are made by the commands' own routes; what is refused is told in the coordinator's words. */
-function Actions({ node, isAdmin }) {
+function Actions({ node, isAdmin, isDevice, removed }) {
   const [change, failure] = useChange();
   const [asking, setAsking] = useState(false);
   const path = `/v1/nodes/${node.node_uid}`;
   const isActive = node.availability === "active";
   const be = (availability) => () => change("POST", `${path}/availability`, { availability });
-  const remove = async () => { if (await change("DELETE", path)) location.hash = "#/nodes"; };
+  const remove = async () => {
+    const answer = await change("DELETE", path);
+    if (answer) removed(answer);
+  };
   return html`<div class="tools">
       <button type="button" onClick=${be(isActive ? "cordoned" : "active")} title=${isActive ? "Place no new workloads here; current ones keep running" : ""}>
         ${isActive ? "Cordon" : "Uncordon"}</button>
-      ${isActive && html`<button type="button" onClick=${be("draining")} title="Move all workloads to other nodes">Drain</button>`}
+      ${isActive && html`<button type="button" onClick=${be("draining")} title=${isDevice ? "Stop its fleets, and move all other workloads to other nodes" : "Move all workloads to other nodes"}>Drain</button>`}
       ${isAdmin && html`<button type="button" class="danger" onClick=${() => setAsking(!asking)} aria-expanded=${asking}>Remove ...</button>`}
     </div>
     ${asking && html`<${Sure} yes="Remove ${node.name}"
-      text="${node.name} will be disconnected, and its workloads will move to other nodes. To join again, it needs a new token."
+      text="${node.name} will be disconnected, and ${isDevice ? "will leave its fleets. Its other" : "its"} workloads will move to other nodes. To join again, it needs a new token."
       act=${remove} close=${() => setAsking(false)} />`}
     <${Failure} why=${failure} />`;
 }

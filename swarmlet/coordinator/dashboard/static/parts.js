@@ -17,6 +17,9 @@ const LOOKS = {
   pending: ["warn", "clock"], assigned: ["busy", DASHED], preparing: ["busy", DASHED], starting: ["busy", "loader-circle"], scheduled: ["calm", "clock"],
   running: ["good", DOT], stopping: ["calm", DASHED], succeeded: ["good", CHECK], failed: ["bad", CROSS], stopped: ["calm", "circle-stop"], lost: ["bad", UNKNOWN],
   restarting: ["bad", "rotate-cw"], unhealthy: ["bad", ALERT], unreachable: ["bad", ALERT], failing: ["bad", ALERT],
+  // fleets and their devices
+  testing: ["busy", "circle-pause"], paused: ["warn", "circle-pause"], blocked: ["bad", "circle-slash"], offline: ["warn", UNKNOWN], switching: ["busy", "rotate-cw"],
+  fetching: ["busy", "download"], queued: ["busy", "clock"], waiting: ["calm", "clock"], pinned: ["calm", "lock"],
   // coordinators
   leads: ["good", DOT], votes: ["good", RING], follows: ["calm", RING], "only-votes": ["good", RING], waits: ["calm", RING], silent: ["bad", CROSS],
   // what the page says of them itself
@@ -25,7 +28,7 @@ const LOOKS = {
 
 const STATE_NAMES = {
   suspect: "not responding", ailing: "degraded", leads: "leader", votes: "voter", follows: "follower", "only-votes": "voter only", waits: "waiting",
-  silent: "not responding", "partly-stopped": "partly stopped",
+  silent: "not responding", "partly-stopped": "partly stopped", fetching: "downloading",
 };
 
 /** Returns what the page calls a state. */
@@ -300,7 +303,7 @@ export const cell = (column, value, kind = "") => html`<td class=${kind} data-na
 export function useSome(list, step) {
   const [most, setMost] = useState(step);
   const left = list.length - most;
-  return [list.slice(0, most), left > 0 && html`<p><button type="button" onClick=${() => setMost(most + step)}>Show ${left} more</button></p>`];
+  return [list.slice(0, most), left > 0 && html`<p><button type="button" onClick=${() => setMost(most + step)}>Show ${left > step ? `${step} more of ${left}` : `${left} more`}</button></p>`];
 }
 
 /** Says that something is not there yet, but only when that takes a moment, or why it does not come. */

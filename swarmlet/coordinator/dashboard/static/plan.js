@@ -1,7 +1,7 @@
 // @ts-check
 // What a deployment would change, and everything that it would expose or be granted.
 import { html } from "./vendor/preact.js";
-import { Advice, cell, few, State, Table } from "./parts.js";
+import { Advice, cell, counted, few, State, Table } from "./parts.js";
 import { Icon } from "./icon.js";
 
 /** @type {Record<string, string[]>} */
@@ -25,17 +25,19 @@ function remarks({ detail, reason, unserved, domains = {}, privileges = [], expo
   ].filter(Boolean).join("; ");
 }
 
-/** @param {{ of: Plan }} props */
-export function Plan({ of: { app, items } }) {
+/** `where` has the conditions for the devices of a fleet. @param {{ of: Plan, where?: string[] }} props */
+export function Plan({ of: { app, items, devices }, where }) {
+  const isFleet = devices !== undefined;
   /** @param {Change} one */
   const row = (one) => {
     const [words, state] = CHANGES[one.change] || [one.change, "idle"];
     return html`<tr key=${one.name}><th scope="row"><strong>${one.name}</strong></th>${cell("Change", html`<${State} of=${state} words=${words} isPlain />`)}
-      ${cell("Node", few(Object.keys(one.nodes), 4) || null, "short")}
+      ${!isFleet && cell("Node", few(Object.keys(one.nodes), 4) || null, "short")}
       ${cell("", html`${remarks(one)}${one.remedy && html`<${Advice} text=${one.remedy} />`}`, "text")}</tr>`;
   };
   return html`<h2>What would change${app && ` in ${app}`}</h2>
-    <${Table} name="Changes" columns=${["Service", "Change", "Node", "Details"]}>${items.map(row)}<//>
+    ${isFleet && html`<p>This is a fleet of <strong>${counted(devices, "device")}</strong>${where && html` with <code>${where.join(", ")}</code>`}. Each runs the whole app.</p>`}
+    <${Table} name="Changes" columns=${["Service", "Change", ...(isFleet ? [] : ["Node"]), "Details"]}>${items.map(row)}<//>
     ${items.some((one) => one.exposes) && html`<${Exposures} of=${items} />`}`;
 }
 

@@ -3,41 +3,52 @@ import { html, useState } from "./vendor/preact.js";
 import { ago, cell, Command, counted, Empty, Failure, few, inOrder, Loading, size, Table, Tabs, useAnswer, useChange, useClock, useMay, useRemoval, userOf, useSome } from "./parts.js";
 import { LastBackup } from "./app_overview.js";
 import { Backups } from "./backups.js";
+import { FleetData, useFleetData } from "./fleet_data.js";
+import { pageOfDevice } from "./fleets.js";
 import { NoFolder, placesOf, useTakers, useTransfers } from "./transfers.js";
 import { packed } from "./credentials.js";
 
 const SHOWN = 100;
+const SHOWN_DEVICES = 10;
 const part = encodeURIComponent;
 
-export function Storage({ path: [which = ""] }) {
+export function Storage({ path: [which = ""], query }) {
   const isAdmin = useMay()("admin");
   const Page = new Map([["backups", Backups], ["images", Images], ["secrets", Secrets]]).get(which) || Volumes;
   const forAdmin = (tab) => (isAdmin ? [tab] : []);
   return html`<h1>Storage</h1>
     <${Tabs} page="storage" name="Storage" current=${which} of=${[["", "Volumes"], ...forAdmin(["backups", "Backups"]), ["images", "Images"], ...forAdmin(["secrets", "Secrets"])]} />
-    <${Page} />`;
+    <${Page} key=${query.node} node=${query.node} />`;
 }
 
 const usersOf = (one) => few(one.used_by, 3) || "nothing";
 
 // ---- volumes
 
-function Volumes() {
-  const [found, failure, again] = useAnswer("/v1/volumes");
+/** A fleet has one row for each device; with a `node` the page has the volumes on that one. */
+function Volumes({ node }) {
+  const [found, failure, again] = useAnswer(`/v1/volumes?${node ? `node=${part(node)}` : "fleets=false"}`);
+  const devices = useFleetData("");
+  const isAdmin = useMay()("admin");
+  const fleets = [...new Set((devices || []).map((one) => one.app))].sort(inOrder);
   const [transfers, askTransfers] = useTransfers(again);
   const owners = new Map();
   for (const one of found?.items || []) owners.set(one.app || one.workload, [...(owners.get(one.app || one.workload) || []), one]);
   const [shown, more] = useSome([...owners].sort(([a], [b]) => inOrder(a, b)), SHOWN / 5);
-  if (!found) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
+  if (!found || !devices) return failure ? html`<${Failure} why=${failure} />` : html`<${Loading} />`;
   return html`<${Failure} why=${failure} />
     ${transfers}
-    ${owners.size === 0 && html`<${Empty} icon="hard-drive" title="No app has a volume yet">Volumes keep an app's data across updates and restarts.<//>`}
-    ${shown.map(([name, list]) => html`<${Owner} key=${name} name=${name} list=${list} silent=${found.silent}
-      again=${() => { again(); askTransfers(); }} />`)}${more}`;
+    ${node && html`<p class="tools">${owners.size ? "The volumes" : "There are no volumes"} on ${node}<a class="button" href="#/storage">Show all</a></p>`}
+    ${!node && owners.size + fleets.length === 0 && html`<${Empty} icon="hard-drive" title="No app has a volume yet">Volumes keep an app's data across updates and restarts.<//>`}
+    ${shown.map(([name, list]) => html`<${Owner} key=${name} name=${name} list=${list} silent=${found.silent} isFleet=${fleets.includes(name)}
+      again=${() => { again(); askTransfers(); }} />`)}${more}
+    ${!node && fleets.map((app) => html`<div key=${app}><div class="heading"><h2>${app} <span class="quiet">on ${counted(devices.filter((one) => one.app === app).length, "device")}</span></h2>
+        ${isAdmin && html`<a class="button" href="#/apps/${part(app)}/backups" aria-label="Back up ${app} ...">Back up ...</a>`}</div>
+      <${FleetData} app=${app} list=${devices.filter((one) => one.app === app)} most=${SHOWN_DEVICES} hasBackups=${isAdmin} /></div>`)}`;
 }
 
 /** The volumes of one application, or of a workload that has none. */
-function Owner({ name, list, silent, again }) {
+function Owner({ name, list, silent, isFleet, again }) {
   const [open, setOpen] = useState("");
   const [remove, question] = useRemoval(again);
   const [shown, more] = useSome(list, SHOWN);
@@ -51,7 +62,8 @@ function Owner({ name, list, silent, again }) {
       : one.folder ? `The app is then no longer tied to this node. The files in ${one.folder} are kept.` : `This permanently deletes ${size(one.size)} of data.`,
     `/v1/nodes/${one.node_uid}/volumes/${part(one.workload)}/${one.replica}/${part(one.name)}`);
   return html`<div class="heading"><h2>${name} <span class="quiet">${size(list.reduce((sum, one) => sum + one.size, 0))}</span></h2>
-      <div class="tools">${may("admin") && toggle("Back up")}${may("operator") && toggle("Move")}</div></div>
+      <div class="tools">${may("admin") && (isFleet ? html`<a class="button" href=${pageOfDevice(name, list[0].node, "backups")}>Backups</a>` : toggle("Back up"))}
+        ${may("operator") && !isFleet && toggle("Move")}</div></div>
     ${open && html`<${Form} name=${name} list=${list} begun=${() => { setOpen(""); again(); }} />`}${question}
     <${Table} isFixed name="Volumes of ${name}" columns=${["Volume", "Service", "Node", "Size", "Last used", "Last backup", "Action"]}>
       ${shown.map((one) => html`<tr key="${one.node_uid}/${one.workload}/${one.replica}/${one.name}"><th scope="row">${one.folder || one.name}</th>

@@ -83,7 +83,7 @@ export function Shell({ path: [ref], query }) {
     .sort((a, b) => a.replica - b.replica);
   const path = `/v1/workloads/${one.workload_id}/shell${replica === null ? "" : `?replica=${replica}`}`;
   return html`<h1>Shell in <a href="#/workloads/${one.workload_id}">${one.name}</a>${" "}
-      ${place && html`<span class="quiet">on ${place.node}</span>`}</h1>
+      ${place && !one.device && html`<span class="quiet">on ${place.node}</span>`}</h1>
     ${me.exec ? html`<${Screen} key=${`${path} ${turn}`} path=${path} again=${() => setTurn(turn + 1)} />` : html`<${NoExec} />`}`;
 }
 

@@ -42,6 +42,10 @@ export function useTransfers(ended, choose = (/** @type {any[]} */ all) => all) 
     ${items.slice(-3).reverse().map((one) => html`<${Transfer} key=${one.id} of=${one} again=${again} />`)}</ul>`}</div>`, again, items];
 }
 
+/** Returns whether a transfer concerns an app. The devices of a fleet have the same workloads, so its name has to tell the device. */
+export const isAbout = (app, { name, workloads }) => app.workloads.some((one) => workloads.includes(one.spec.name))
+  && (!app.node || name.split(" ").some((word) => [app.key, app.key.replace("@", "-")].includes(word)));
+
 /** One transfer, with its progress and a way to cancel it. */
 export function Transfer({ of: one, again }) {
   const [change, failure] = useChange();

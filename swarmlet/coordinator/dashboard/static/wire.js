@@ -13,6 +13,7 @@ const SESSION = `stratoswarm${FOLDER}`;
 const KEYS = {
   cluster: "cluster_id", nodes: "node_uid", "node-states": "node_uid", node: "node_uid", workloads: "workload_id", workload: "workload_id",
   events: "sequence", pairings: "pairing_id", problems: "problem_id", apps: "key", app: "key",
+  replicas: "assignment_id", values: "node", devices: "node_uid", "fleet-data": "key",
 };
 // Topics whose last rows are kept for a time without news.
 const MOST_KEPT = 30;

@@ -2,7 +2,7 @@
 import { html } from "./vendor/preact.js";
 import { isRelayed } from "./wire.js";
 import { Icon } from "./icon.js";
-import { inOrder, shortImage, State, withLocalTimes } from "./parts.js";
+import { inOrder, State } from "./parts.js";
 
 const ORDER = ["down", "failed", "failing", "restarting", "unhealthy", "unreachable", "unknown", "pending", "ailing", "starting", "updating", "stopping", "running", "scheduled", "idle", "succeeded", "stopped"];
 
@@ -20,10 +20,19 @@ export function stateOf(one) {
   const restarts = one.assignments.some((place) => place.state === "preparing" && place.restarts > 0);
   if (one.state === "starting" && restarts) return one.running || ["batch", "cron"].includes(modeOf(one)) ? "ailing" : "down";
   if (one.state !== "running") return one.state;
+  if (one.is_fleet) return one.running < one.wanted ? "ailing" : "running";
   const isSilent = one.assignments.some((place) => place.state === "running" && place.node_state === "suspect");
   if (isSilent || one.unplaced || (lacks && one.running < one.wanted)) return "ailing";
   if (one.update && one.update.phase !== "settled") return "updating";
   return one.wanted ? "running" : "idle";
+}
+
+/** Returns the state of a replica for people: its node and its health check count only while it runs. */
+export function replicaState(place) {
+  if (OVER.includes(place.state)) return place.state;
+  if (place.node_state === "down") return "down";
+  if (place.cause?.kind === "unseen") return "unknown";
+  return place.state === "running" && place.healthy === false ? "ailing" : place.state;
 }
 
 export const WorkState = ({ of: one }) => html`<${State} of=${stateOf(one)} />`;
@@ -58,11 +67,3 @@ export function Links({ of: one, most }) {
         aria-label="Open ${one.name} at ${short(address)}">${most ? "Open" : short(address)}<${Icon} name="external-link" /></a>`
     : html`<code>${short(address)}</code>`));
 }
-
-/** A workload in one line; with `isWhole` its name has its application. */
-export const App = ({ of: one, isWhole }) => html`<div class="app">
-  <a href="#/workloads/${one.workload_id}"><strong>${isWhole ? wholeName(one) : one.name.split("/").pop()}</strong></a>
-  <span><${WorkState} of=${one} /> ${replicasOf(one)}</span>
-  <span class="quiet clipped">${one.state === "scheduled" ? /next run in \S+ \S+/.exec(withLocalTimes(one.reason))?.[0]
-    : shortImage(one.spec.image)}</span>
-  <span class="tools"><${Links} of=${one} most=${1} /></span></div>`;

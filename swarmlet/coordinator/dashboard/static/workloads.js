@@ -15,7 +15,6 @@ export function Workloads({ query }) {
   const { rows, failure } = useTopic("workloads");
   const [finished, setFinished] = useState([]);
   const [refused, setRefused] = useState(null);
-  const may = useMay();
   if (failure) return html`<h1>Apps</h1><${Failure} why=${failure} />`;
   if (!rows) return html`<${Loading} />`;
   const showFinished = async () => {
@@ -30,23 +29,25 @@ export function Workloads({ query }) {
     <div class="tools filters"><${Find} value=${query.find} example="shop nginx down" />
       <button type="button" onClick=${showFinished}>Show finished</button></div>
     <${Failure} why=${refused} />
-    ${list.length > 0 ? html`<${List} of=${list} mayTick=${may("operator")} />`
+    ${list.length > 0 ? html`<${List} of=${list} />`
     : html`<p class="quiet">${every.length ? "No workload matches your search" : "No services or tasks are running"}</p>`}`;
 }
 
-function List({ of: list, mayTick }) {
+function List({ of: list }) {
   const [ticked, tick] = useTicks();
-  const chosen = list.filter((one) => ticked.has(one.workload_id)); // what a search hides is left alone
+  const may = useMay();
+  const tickable = list.filter((one) => may("operator", Boolean(one.is_fleet)));
+  const chosen = tickable.filter((one) => ticked.has(one.workload_id)); // what a search hides is left alone
   const at = useClock(5000);
   const [shown, more] = useSome(list, SHOWN);
-  return html`${mayTick && html`<div class="selection"><label><input type="checkbox" checked=${chosen.length === list.length}
-      onChange=${(event) => tick(list.map((one) => one.workload_id), event.target.checked)} /> All ${list.length}</label>
+  return html`${tickable.length > 0 && html`<div class="selection"><label><input type="checkbox" checked=${chosen.length === tickable.length}
+      onChange=${(event) => tick(tickable.map((one) => one.workload_id), event.target.checked)} /> All ${tickable.length}</label>
       ${chosen.length > 0 && html`<${Ticked} of=${chosen} />`}</div>`}
     <${Table} name="Workloads" columns=${["Name", "Status", "Replicas", "Since", "Image or command", "Reason", "Address"]}>
       ${shown.map((one) => html`<tr key=${one.workload_id}>
-        <th scope="row">${mayTick && html`<input type="checkbox" aria-label="Select ${one.name}" checked=${ticked.has(one.workload_id)}
+        <th scope="row">${tickable.includes(one) && html`<input type="checkbox" aria-label="Select ${one.name}" checked=${ticked.has(one.workload_id)}
           onChange=${(event) => tick([one.workload_id], event.target.checked)} /> `}<a href="#/workloads/${one.workload_id}">${wholeName(one)}</a></th>
-        ${cell("Status", html`<${WorkState} of=${one} />`)}${cell("Replicas", replicasOf(one))}${cell("Since", ago(one.since_ms, at))}
+        ${cell("Status", html`<${WorkState} of=${one} />`)}${cell("Replicas", `${replicasOf(one)}${one.is_fleet ? " devices" : ""}`)}${cell("Since", ago(one.since_ms, at))}
         ${cell("Image or command", html`<code>${what(one).slice(0, 80)}</code>`, "text")}${cell("Reason", withLocalTimes(one.reason) || null, "text")}
         <td class="actions"><${Links} of=${one} most=${1} /></td></tr>`)}<//>${more}`;
 }

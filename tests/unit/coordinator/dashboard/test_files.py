@@ -29,7 +29,7 @@ VENDORED = {
 }
 #: The modules from before `make lint` checked JavaScript. All others begin with `// @ts-check`.
 UNTYPED = """
-add asked backups carriers coordinators credentials deploy each events fleet graph library logs main
+add asked backups carriers coordinators credentials deploy each events home graph library logs main
 node nodes notifications parts people problems recovery run search selection shell storage terminal transfers
 updates versions waiting why wire work workload workloads
 """
@@ -73,7 +73,7 @@ def test_the_first_view_is_small_and_so_is_what_is_loaded_later() -> None:
         *first
     }
     assert sum(sizes[name] for name in {*first}) < 80_000
-    assert sum(sizes.values()) < 360_000  # the editor has 110 kB of that, and the terminal 75
+    assert sum(sizes.values()) < 375_000  # the editor has 110 kB of that, and the terminal 75
 
 
 def test_the_policy_lets_the_script_inside_the_page_run() -> None:

@@ -11,7 +11,7 @@ import { Problems } from "./problems.js";
 const SHOWN_APPS = 12;
 
 /** Returns the topics that the pages about nodes need. */
-function useFleet(query) {
+function useNodes(query) {
   const cluster = useCluster();
   const count = Object.values(cluster?.nodes || {}).reduce((sum, n) => sum + n, 0);
   // The map shows only states, and the loads of many nodes change all the time.
@@ -31,15 +31,15 @@ function JoinRequests() {
 }
 
 export function Nodes({ query }) {
-  const { failure, isKnown, nodes, work, problems } = useFleet(query);
+  const { failure, isKnown, nodes, work, problems } = useNodes(query);
   if (failure) return html`<h1>Nodes</h1><${Failure} why=${failure} />`;
   if (!isKnown) return html`<${Loading} />`;
   return html`<${NodeList} nodes=${nodes} work=${work} problems=${problems} query=${query} isPage />
     <${JoinRequests} />`;
 }
 
-export function Fleet({ query }) {
-  const { failure, isKnown, nodes, work, problems, noProblems } = useFleet(query);
+export function Home({ query }) {
+  const { failure, isKnown, nodes, work, problems, noProblems } = useNodes(query);
   const { apps, failure: noApps } = useApps();
   const isLive = useIsLive();
   const may = useMay();
