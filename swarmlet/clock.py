@@ -8,6 +8,7 @@ wall clock is only shown to people; decisions by it are the coordinator's, with 
 from __future__ import annotations
 
 import os
+import re
 import time
 from typing import Protocol
 
@@ -60,6 +61,15 @@ def boot_id() -> str | None:
             return file.read(64).strip()
     except OSError:
         return None
+
+
+def name_time_zone() -> str:
+    """Return the name of this Unix machine's time zone; it may be empty, or no name of the IANA."""
+    named = os.environ.get("TZ", "").removeprefix(":")
+    if named and not named.startswith("/"):
+        return named
+    found = re.search(r"/zoneinfo(?:\.default)?/(?:posix/)?(.*)", os.path.realpath(named or "/etc/localtime"))
+    return found[1] if found else ""
 
 
 def process_began(clock: Clock) -> float:

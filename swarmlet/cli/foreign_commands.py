@@ -142,7 +142,6 @@ RUN: Final = {
     "--label": "stratoswarm nodes label NODE KEY=VALUE;  then  --constraint KEY==VALUE",
     "--mount": _FILES,
     "--net": "--network host,  or  --network none",
-    "--node": _ELSEWHERE,
     "--on": _ELSEWHERE,
     "--privileged": "write  privileged: true  in a Compose file, and run  stratoswarm deploy --privileged",
     "--pull": f"omit this option:  {_IMAGE}",

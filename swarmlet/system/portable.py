@@ -63,15 +63,13 @@ def cache_home() -> str:
 
 def time_zone() -> str:
     """Return the name of this machine's time zone; it may be empty, or no name of the IANA."""
-    named = os.environ.get("TZ", "").removeprefix(":")
-    if _IS_WINDOWS and not named:
+    if _IS_WINDOWS and not os.environ.get("TZ", "").removeprefix(":"):
         from swarmlet.system import windows
 
         return windows.time_zone()
-    if named and not named.startswith("/"):
-        return named
-    found = re.search(r"/zoneinfo(?:\.default)?/(?:posix/)?(.*)", os.path.realpath(named or "/etc/localtime"))
-    return found[1] if found else ""
+    from swarmlet.clock import name_time_zone
+
+    return name_time_zone()
 
 
 def has_screen() -> bool:

@@ -20,10 +20,9 @@ from msgspec import UNSET
 
 from swarmlet.clock import Clock
 from swarmlet.errors import SwarmletError
-from swarmlet.link.messages import Desired
+from swarmlet.link.messages import Desired, Fallback
 from swarmlet.link.stream_descriptors import StreamDescriptors
 from swarmlet.link.stream_targets import CallerTarget, ContentTarget, WorkTarget
-from swarmlet.model.switches import Fallback
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Assignment, Kind, Observation
 from swarmlet.system.capabilities import lack_of

@@ -16,10 +16,9 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.errors import SwarmletError
-from swarmlet.link.messages import Desired
+from swarmlet.link.messages import Desired, Fallback, Switch
 from swarmlet.model.spec import with_listings
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.switches import Fallback, Switch
 from swarmlet.model.workload import Assignment, files_of
 from swarmlet.workloads.drivers import Spawn
 from swarmlet.workloads.lifecycle import events as ev

@@ -73,7 +73,7 @@ def test_a_broken_a_slow_and_an_offline_device_hold_up_no_other() -> None:
         shops.world.sleep(60)
         code, output = shops.run("deploy")
         shops.revisions[image] = 2
-        assert (code, "s1: 2 failed: web: exit code 1" in output) == (1, True), output
+        assert (code, "s1: revision 2 failed: web: exit code 1" in output) == (1, True), output
         assert [shops.find_image(name) for name in ("s1", "s2", "s4", "s5")] == [first, image, image, image]
         assert [one.node for one in shops.programs if one.image == image][1] != "s2"
         assert "kiosk has failed to update on s1" in shops.run("problems").output
@@ -93,7 +93,7 @@ def test_a_file_may_allow_failures() -> None:
     with open_shops(3) as shops:
         shops.update["max_failures"] = 1
         shops.world.nodes["s1"].engine.broken.add(shops.prepare())
-        assert "s1: 2 failed" in shops.run_well("deploy")
+        assert "s1: revision 2 failed" in shops.run_well("deploy")
 
 
 @pytest.mark.parametrize("reboots", [0, 1, 2])
@@ -240,6 +240,14 @@ def test_the_event_of_a_device_touches_as_many_records_among_many_as_among_few(m
             return len(looks), len(commands)
 
     assert count_touched(2) == count_touched(12)
+
+
+def test_commands_about_a_whole_fleet_tell_of_its_devices() -> None:
+    with open_shops(2) as shops:
+        assert "revision 1 runs on 2 of 2 devices" in shops.run_well("why", "kiosk")
+        assert "kiosk/web@s2 is running" in shops.run_well("why", "kiosk", "--node", "s2")
+        assert "each device" in shops.run_well("ps")
+        assert all(name in shops.run_well("top", "kiosk/web") for name in ("s1", "s2"))
 
 
 # ---- the library

@@ -7,7 +7,7 @@ import enum
 import msgspec
 
 from swarmlet.link import shared_events
-from swarmlet.link.messages import AnyMessage, Desired, MeshAnswer, MeshWord, Renewed, Settings
+from swarmlet.link.messages import AnyMessage, Desired, Fallback, MeshAnswer, MeshWord, Renewed, Settings
 from swarmlet.link.network_messages import ToNode
 from swarmlet.link.stream_messages import (
     ContentNone,
@@ -20,7 +20,6 @@ from swarmlet.link.stream_messages import (
 from swarmlet.model.cloud import Cloud
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
-from swarmlet.model.switches import Fallback
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Observation
 

@@ -25,6 +25,7 @@ from swarmlet.agent.connection.status import ConnectionStatus
 from swarmlet.agent.connection.updater import Updater
 from swarmlet.agent.host.device import Device
 from swarmlet.agent.host.durability import dies_with_container
+from swarmlet.clock import name_time_zone
 from swarmlet.config import devices, sharing
 from swarmlet.config.folders import lent_folders
 from swarmlet.errors import Code, SwarmletError, error
@@ -52,7 +53,6 @@ from swarmlet.model.restores import Copied, Restore, copied_by
 from swarmlet.model.volumes import latest
 from swarmlet.system.open_files import most_connections
 from swarmlet.system.restore_copy import note_copy_elsewhere, read_copied
-from swarmlet.system.time_zone import name_time_zone
 from swarmlet.workloads.supervisor import Supervisor
 
 _log = logging.getLogger("swarmlet.agent.node")

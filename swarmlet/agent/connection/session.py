@@ -36,6 +36,7 @@ from swarmlet.link.close_reasons import EARLIER_COORDINATOR
 from swarmlet.link.messages import (
     Challenge,
     Desired,
+    Fallback,
     Goodbye,
     Leave,
     MeshBody,
@@ -67,7 +68,6 @@ from swarmlet.model.compatibility import may_direct
 from swarmlet.model.devices import Lent
 from swarmlet.model.engines import EngineReport
 from swarmlet.model.restores import Restore, outranks
-from swarmlet.model.switches import Fallback
 from swarmlet.model.volumes import Kept
 from swarmlet.model.workload import Observation
 

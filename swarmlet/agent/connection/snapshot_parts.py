@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
+from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired, Switch
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.switches import Switch
 from swarmlet.model.workload import Assignment, Observation
 
 

@@ -133,7 +133,8 @@ def workloads(
             item.name,
             shown_state(item),
             f"{item.running + item.succeeded}/{shown_wanted(item)}",
-            _some(sorted(_places(item), key=_by_number), None if wide or all_nodes else _NODES) or "-",
+            _some(sorted(_places(item), key=_by_number), None if wide or all_nodes else _NODES)
+            or ("each device" if item.is_fleet else "-"),
             age(now_ms - item.since_ms),
             "; ".join(filter(None, (_restarts(item), item.reason))) or "-",
         ]

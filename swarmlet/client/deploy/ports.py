@@ -36,14 +36,15 @@ _REFUSED = "connection refused"
 _TO_OPEN = "to admit anyone, use  x-public: true  (Compose),  from: anyone  (deploy file) or  run --public"
 
 
-def leads(ports: Iterable[Port]) -> str:
+def leads(ports: Iterable[Port], *, is_fleet: bool = False) -> str:
     """Return a text about what leads to the ports of a workload."""
     texts = []
     for port in ports:
         target = "its own port" if port.port is None else f"port {port.port}"
         target += " (UDP)" if port.is_udp else ""
         mdns_name = f" ({port.mdns}.local)" if port.mdns else ""
-        sources = [f"{port.publish}{mdns_name} of the coordinator"] if port.publish else []
+        machine = "each device" if is_fleet else "the coordinator"
+        sources = [f"{port.publish}{mdns_name} of {machine}"] if port.publish else []
         sources += [f"{port.host} of its node"] if port.host else []
         texts.append(f"{' and '.join(sources) or 'nothing'} to {target}")
     return ", ".join(texts)

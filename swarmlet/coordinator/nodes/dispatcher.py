@@ -34,14 +34,13 @@ from swarmlet.coordinator.state.devices import list_switches
 from swarmlet.coordinator.state.instances import list_unstopped
 from swarmlet.coordinator.state.kept_containers import hands_over, keeps_container
 from swarmlet.coordinator.store.apply.recovery import has_lineage
-from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired
+from swarmlet.link.messages import MOST_ASSIGNMENTS, Desired, Switch
 from swarmlet.model.agent_facts import UNISOLATED
 from swarmlet.model.assignment_size import PART_BYTES, fits, size_of
 from swarmlet.model.pulls import Pulled
 from swarmlet.model.records import AssignmentRecord, InstanceId, WorkloadRecord
 from swarmlet.model.spec import AwaitedDaemon, ImageHealth, Mode, StartOrder
 from swarmlet.model.states import TERMINAL, AssignmentState
-from swarmlet.model.switches import Switch
 from swarmlet.model.workload import Assignment, Lineage, host_paths, published_targets, with_digests
 
 #: Most messages of a change; a larger one is sent as a snapshot, as a node writes its journal after each.

@@ -36,13 +36,13 @@ from swarmlet.coordinator.state.safe_target import SafeTarget, Staying, find_saf
 from swarmlet.coordinator.store.command import ACTOR
 from swarmlet.coordinator.store.fleet_commands import StepDevice
 from swarmlet.coordinator.store.work_commands import Deploy, Place, Steer
+from swarmlet.link.messages import Fallback
 from swarmlet.model.causes import UNHEALTHY, Why, cause_of, without_retry
 from swarmlet.model.membership import NodeState
 from swarmlet.model.records import AssignmentRecord, WorkloadRecord
 from swarmlet.model.rollout import PROBATION_MS, Phase, untried
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.switches import Fallback
 from swarmlet.model.workload import WorkloadSpec, ends_by_itself, host_access
 
 #: Seconds that a device waits beyond the deadline. A connected one gets its verdict within that time, also

@@ -38,6 +38,7 @@ from swarmlet.coordinator.state.roster import Roster
 from swarmlet.coordinator.state.standings import Standings
 from swarmlet.coordinator.state.volume_locations import Homes, volumes_of
 from swarmlet.coordinator.store.results import ChangedRecords, Result
+from swarmlet.link.messages import Fallback
 from swarmlet.model.agent_facts import UNKNOWN_AGENT, Agent, find_permissions
 from swarmlet.model.devices import Lent, plain
 from swarmlet.model.health import Health
@@ -54,7 +55,6 @@ from swarmlet.model.records import (
 from swarmlet.model.rollout import Phase
 from swarmlet.model.spec import Mode
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.switches import Fallback
 from swarmlet.model.workload import (
     NO_PORTS,
     OnPartition,

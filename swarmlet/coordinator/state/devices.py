@@ -15,8 +15,8 @@ from swarmlet.coordinator.apps.registry import DeviceRegistry, Registry
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import WorkloadNames
 from swarmlet.coordinator.state.volume_locations import Homes, precedes
+from swarmlet.link.messages import Fallback, Switch
 from swarmlet.model.records import InstanceId, NodeRecord, WorkloadRecord
-from swarmlet.model.switches import Fallback, Switch
 
 
 class DeviceView(ClusterState):

@@ -137,7 +137,7 @@ def shown_name(cluster: ClusterState, spec: WorkloadSpec) -> str:
     """Return the shortest name that means this workload alone: ``db``, or ``blog/db`` beside ``shop/db``."""
     if not spec.app:
         return spec.name
-    if cluster.place:
+    if cluster.place and cluster.apps.find_fleet(spec.app):
         return f"{spec.full_name}{AT_NODE}{cluster.place}"
     return f"{spec.app}/{spec.own_name}" if _means_another(cluster, spec) else spec.own_name
 

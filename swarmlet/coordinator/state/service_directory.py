@@ -438,6 +438,12 @@ def _list_joined(spec: WorkloadSpec) -> set[str]:
     return joined or ({""} if spec.container and spec.container.own_networks else set())
 
 
+def shares_network(caller: WorkloadSpec, target: Target) -> bool:
+    """Return whether a target is in a network of a caller; one that has chosen none is in all."""
+    joined = _list_joined(caller)
+    return not joined or _shares_network(caller, joined, target)
+
+
 def _shares_network(caller: WorkloadSpec, joined: Collection[str], target: Target) -> bool:
     """Return whether a target is in a network of a caller, whose networks in its app are ``joined``."""
     if "" not in joined:  # only that network has service addresses

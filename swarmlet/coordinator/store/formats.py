@@ -123,6 +123,7 @@ ADDED: Final[Mapping[str, int]] = {
     "Deploy.fleet": 24,
     "Rollout.stopped_on": 24,
     "OneOff.detached": 24,
+    "OneOff.node_uid": 24,
     "Deploy.reverted": 24,
     "Deploy.instance": 24,
     "Deploy.device": 24,

@@ -24,6 +24,7 @@ from swarmlet.coordinator.state.service_directory import (
     app_of,
     finds_names,
     needs,
+    shares_network,
 )
 from swarmlet.coordinator.state.targets import Target, TargetKind, serves
 from swarmlet.link.network_messages import Names, NetworkReport, route_ports
@@ -48,7 +49,7 @@ def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadReco
         one for one in reach.targets.values() if one.kind is not TargetKind.REPLICA and needs(row, one)
     )
     reaches = [
-        ReachView(_title(cluster, target), target.names[:1], why=_BORDER)
+        ReachView(_title(cluster, target), target.names[:1], why=_why_barred(row, target))
         if target.service in barred
         else reached(cluster, network, target)
         for target in islice((target for target in targets if _is_visible(cluster, target)), _MOST)
@@ -77,6 +78,10 @@ def network_view(cluster: ClusterState, network: NetworkState, row: WorkloadReco
             *islice(_problems(cluster, network, row, reports), _MOST),
         ),
     )
+
+
+def _why_barred(row: WorkloadRecord, target: Target) -> str:
+    return _BORDER if shares_network(row.spec, target) else "the two have no network in common"
 
 
 def why_names_fail(cluster: ClusterState, network: NetworkState, row: WorkloadRecord, *causes: Names) -> str:

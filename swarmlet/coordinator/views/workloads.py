@@ -181,6 +181,8 @@ def with_left_out(view: WorkloadView, cluster: ClusterState, workload: WorkloadR
 
 def _placement_note(workload: WorkloadRecord) -> str:
     """Return why a workload with replicas has no scores of nodes."""
+    if workload.is_on_device:
+        return "each device of a fleet runs all of its services"
     return _EVERYWHERE if workload.spec.mode is Mode.DAEMON else _NOT_KEPT
 
 

@@ -9,9 +9,9 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from swarmlet.link.messages import Fallback, Switch
 from swarmlet.model.spec import StartOrder
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.switches import Fallback, Switch
 from swarmlet.model.workload import Assignment, WorkloadSpec, ends_by_itself
 from swarmlet.workloads.lifecycle.order import is_ready
 from swarmlet.workloads.lifecycle.reconcile import lane

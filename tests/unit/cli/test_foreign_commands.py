@@ -35,7 +35,7 @@ def refused(parser: Parser, *words: str) -> SwarmletError:
         (("run", "python3", "-i"), "stratoswarm run -- python3 -i  for a process"),
         (("attach", "lamp"), "stratoswarm logs -f NAME"),
         (("delete", "lamp"), "stratoswarm rm APP"),
-        (("run", "--node", "pi", "nginx"), "--constraint name==NODE"),
+        (("run", "--on", "pi", "nginx"), "--constraint name==NODE"),
         (("nodes", "delete", "pi"), "stratoswarm nodes rm NODE"),
         (("cluster", "stop"), "stratoswarm down"),
         (("nodse", "ls"), "did you mean  nodes ?"),

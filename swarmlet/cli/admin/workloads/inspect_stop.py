@@ -21,6 +21,7 @@ from swarmlet.client.progress import in_window
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, usage_error
 from swarmlet.model.brief_views import shown_state, shown_wanted
+from swarmlet.model.fleets import AT_NODE
 from swarmlet.model.states import TERMINAL, WorkloadState
 from swarmlet.model.views import PlacementView, WorkloadView
 from swarmlet.model.workload import privileges_of
@@ -99,7 +100,11 @@ def _facts(item: WorkloadView) -> list[tuple[str, str]]:
         ("state", f"{shown_state(item)} since {instant(item.since_ms)}{why}"),
         ("replicas", _counts(item)),
         *([("update", in_window(item.update))] if item.update and item.update.opens_ms else ()),
-        *([("ports", ports.leads(item.spec.ports))] if item.spec.ports else ()),
+        *(
+            [("ports", ports.leads(item.spec.ports, is_fleet=bool(item.is_fleet or AT_NODE in item.name)))]
+            if item.spec.ports
+            else ()
+        ),
         *([("address", item.reached)] if item.reached else ()),
         *(("domain", ports.about_domain(one)) for one in (item.network.domains if item.network else ())),
         ("exit", _exit(item)),

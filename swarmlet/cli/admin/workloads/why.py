@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from swarmlet.cli.numbers import whole
 from swarmlet.cli.output import legends, tables
-from swarmlet.cli.parser import Parser, add_common
+from swarmlet.cli.parser import Parser, add_common, add_node
 from swarmlet.cli.render import Renderer
 from swarmlet.client.api import Api
 from swarmlet.client.deploy.ports import about_addresses, about_clients, about_domain
@@ -17,6 +17,7 @@ from swarmlet.client.progress import in_window, stayed, why_taken_back, why_wait
 from swarmlet.errors import Exit, NotFoundError, SwarmletError, UsageError
 from swarmlet.model.brief_views import shown_state
 from swarmlet.model.engines import untested
+from swarmlet.model.fleets import at_node
 from swarmlet.model.names import few
 from swarmlet.model.states import WorkloadState
 from swarmlet.model.unserved_ports import on_nodes
@@ -51,6 +52,7 @@ def add_why(parser: Parser) -> None:
     parser.add_argument(
         "replica", nargs="?", type=whole, help="the number of a replica (default: all replicas)"
     )
+    add_node(parser, "explain the service on this device of a fleet")
     parser.set_defaults(run=why)
 
 
@@ -89,7 +91,16 @@ def about_network(network: NetworkView) -> Iterator[str]:
 
 def why(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """Print why each replica is on its node, and why the others wait."""
-    for number, item in enumerate(_named(args.workload, api)):
+    items = _named(args.workload, api)
+    if args.node:
+        items = [api.workloads.get(at_node(item.workload_id, args.node)) for item in items]
+    if items[0].is_fleet:
+        from swarmlet.cli.admin.fleets import show_status  # noqa: PLC0415 - rarely needed
+
+        show_status(api.fleets.get(items[0].spec.app), "table", render)
+        render.advise("for one device: ", f"stratoswarm why {args.workload} --node NODE")
+        return Exit.DONE
+    for number, item in enumerate(items):
         if number:
             render.out("")
         _explain(item, args, api, render)

@@ -200,7 +200,7 @@ class Assessor:
             return self._report(DeviceState.STOPPED, "the node is drained" * self._view.node.is_draining)
         if failure and not self._has_recovered:
             return self._report(
-                DeviceState.FAILED, f"{failure.order.target.revision} failed: {failure.reason}"
+                DeviceState.FAILED, f"revision {failure.order.target.revision} failed: {failure.reason}"
             )
         if missed:
             return self._report(

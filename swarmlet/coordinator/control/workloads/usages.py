@@ -10,6 +10,7 @@ import msgspec
 
 from swarmlet.coordinator.control import lookup
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.names import shown_name
 from swarmlet.errors import SwarmletError
 from swarmlet.link.node_stream import read_answer
@@ -27,7 +28,19 @@ _AT_ONCE = 64
 async def usage(context: Context, ref: str | None = None) -> UsageList:
     """Return the current usage of the replicas of one workload, or of all."""
     rows = context.services.cluster.listed.values() if ref is None else [lookup.workload(context, ref)]
-    return await measure(context, rows)
+    return await measure(
+        context, (one for row in rows for one in _list_running(context.services.cluster, row))
+    )
+
+
+def _list_running(cluster: ClusterState, row: WorkloadRecord) -> Iterable[WorkloadRecord]:
+    """Return a workload, or those that run a fleet's service on its devices."""
+    if not row.is_pattern:
+        return [row]
+    devices = cluster.apps.list_devices(cluster.apps.instances[row.instance].app_id)
+    instances = (cluster.apps.instances[key] for uid, key in devices.items() if uid in cluster.nodes)
+    ids = (one.workloads.get(row.spec.own_name, "") for one in instances)
+    return filter(None, map(cluster.workloads.get, ids))
 
 
 async def history(context: Context, ref: str, *, week: bool) -> WorkloadHistoryView:

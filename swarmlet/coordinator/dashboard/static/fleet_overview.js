@@ -5,7 +5,7 @@ import { useTopic } from "./wire.js";
 import { ago, cell, duration, Facts, Failure, inOrder, Loading, State, stateName, Table, useClock, useSome, withLocalTimes } from "./parts.js";
 import { ownName } from "./apps.js";
 import { DeviceCounts, FleetRollout } from "./fleet_rollout.js";
-import { DEVICE_STATES, pageOfDevice, withRevision } from "./fleets.js";
+import { DEVICE_STATES, pageOfDevice } from "./fleets.js";
 import { Icon } from "./icon.js";
 import { Find, found, setQuery } from "./search.js";
 import { replicasOf, WorkState } from "./work.js";
@@ -32,7 +32,7 @@ export function FleetOverview({ app, query }) {
 
 /** Returns what there is to say about a device, beside its state. @param {Device} device @param {number} at */
 export function describeDevice({ state, detail, pin, offline_ms: offlineMs }, at) {
-  const parts = [offlineMs && `offline for ${ago(offlineMs, at)}`, withLocalTimes(withRevision(detail)), pin && state !== "pinned" && `pinned to revision ${pin}`];
+  const parts = [offlineMs && `offline for ${ago(offlineMs, at)}`, withLocalTimes(detail), pin && state !== "pinned" && `pinned to revision ${pin}`];
   return parts.filter(Boolean).join("; ");
 }
 

@@ -10,9 +10,6 @@ const LACKING = ["failed", "blocked", "unhealthy", "offline"];
 /** Returns the address of a fleet's page for one device. @param {string} app @param {string} node */
 export const pageOfDevice = (app, node, tab = "") => `#/apps/${encodeURIComponent(app)}@${encodeURIComponent(node)}${tab && `/${tab}`}`;
 
-/** Returns what the coordinator says of a device; a number at its start is a revision, and no count. @param {string} detail */
-export const withRevision = (detail) => detail.replace(/^\d+ failed: /, "revision $&");
-
 /** @param {Fleet} fleet @param {string[]} states */
 const countIn = (fleet, states) => states.reduce((sum, state) => sum + (fleet.states[state] || 0), 0);
 

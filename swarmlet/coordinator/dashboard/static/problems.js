@@ -1,7 +1,6 @@
 // Problems, one row for each cause and the worst first; those that were put away are folded.
 import { html, useState } from "./vendor/preact.js";
 import { wayOfProblem } from "./advice.js";
-import { withRevision } from "./fleets.js";
 import { Icon } from "./icon.js";
 import { Advice, ago, allowed, Failure, inOrder, useChange, useClock, useMay, userOf, useSome } from "./parts.js";
 
@@ -46,7 +45,7 @@ function Problem({ of: one, at, isOwn }) {
     <div><p>${leads ? html`<a href=${target}><strong>${one.summary}</strong></a>` : html`<strong>${one.summary}</strong>`}
         ${age && html` <time class="quiet" title=${new Date(one.since_ms).toLocaleString()}>${age}</time>`}</p>
       <div class="rest">
-        ${one.detail && html`<p>${one.fleet ? withRevision(one.detail) : one.detail}</p>`}
+        ${one.detail && html`<p>${one.detail}</p>`}
         ${!sole && workloads.length > 0 && html`<${Affected} list=${workloads} />`}
         ${who ? html`<p class="quiet">${userOf(who)} dismissed it ${ago(one.dismissed_ms, at)} ago</p>`
     : advice && html`<${Advice} text=${advice} />`}</div>
