@@ -30,6 +30,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 def test_a_random_life_breaks_no_promise(seed, number) -> None:
     dice = random.Random(f"{seed}/{number}")
     with open_shops(dice.randint(2, 4)) as shops:
+        shops.web["restart"] = dice.choice(["always", "no"])
         Operator(shops, dice).live(STEPS)
 
 
@@ -87,6 +88,19 @@ def test_a_broken_a_slow_and_an_offline_device_hold_up_no_other() -> None:
             image,
             image,
         ]
+
+
+def test_a_service_that_waits_for_its_restart_is_replaced_without_delay() -> None:
+    with open_shops(1) as shops:
+        shops.web["restart"] = "always"
+        shops.deploy()
+        shops.world.nodes["s1"].engine.broken.add(shops.images["web"])
+        shops.list_running("s1")["web"].end(1)
+        shops.world.sleep(1000)
+        began_ms = shops.world.clock.wall_ms()
+        assert shops.deploy().code == 0
+        assert shops.world.clock.wall_ms() - began_ms < 60_000
+        assert not shops.world.compare_records()
 
 
 def test_a_file_may_allow_failures() -> None:

@@ -64,9 +64,10 @@ class StopAsked(Event, frozen=True):
 
 
 class Dropped(Event, frozen=True):
-    """The cluster no longer lists the replica: end and remove it."""
+    """End and remove the replica. Unless it ``is_awaited``, the cluster no longer lists it."""
 
     reason: str
+    is_awaited: bool = False
 
 
 class Relisted(Event, frozen=True):

@@ -519,9 +519,10 @@ def _stop_asked(replica: Replica, event: ev.StopAsked, now: Now) -> Step:
 
 def _dropped(replica: Replica, event: ev.Dropped, now: Now) -> Step:
     if replica.ended:
-        # Dropped after its end, or dropped again: the cluster knows its end, or does not need to.
+        # If the cluster still waits for the news of its end, the acknowledgement of that forgets it.
+        is_owed = event.is_awaited and replica.acknowledged < replica.sequence
         removal: tuple[ev.Action, ...] = () if replica.leaving else (ev.Remove(),)
-        return replace(replica, leaving=True), (*removal, ev.Forget())
+        return replace(replica, leaving=True), removal if is_owed else (*removal, ev.Forget())
     leaving = replace(replica, leaving=True)
     after, actions = _stop(leaving, now, Ending(AssignmentState.STOPPED, event.reason))
     return after, actions or (ev.Journal(),)

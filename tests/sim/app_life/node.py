@@ -94,7 +94,8 @@ class Node:
             rng=self._clock.dice,
             drivers=self._make_drivers(settings),
         )
-        self._supervisor.subscribe(self._report)
+        # As the real session does, it reports after this turn of the loop.
+        self._supervisor.subscribe(lambda: asyncio.get_running_loop().call_soon(self._report))
         await self._supervisor.start()
         self.is_on, self._boots = True, self._boots + 1
         self._dialling = asyncio.create_task(self._dial())

@@ -54,7 +54,8 @@ class Shops:
         self.world: World
         self.images = {"web": "", "db": "db:0"}
         self.update: dict[str, object] = {"deadline": f"{DEADLINE_S}s"}
-        self.top: dict[str, object] = {}
+        #: Further keys at the top of the file, and of ``web``.
+        self.top, self.web = dict[str, object](), dict[str, object]()
         #: The revision that each image of ``web`` came with.
         self.revisions: dict[str, int] = {}
         self.members, self.pinned, self.stopped = set[str](), set[str](), set[str]()
@@ -134,6 +135,7 @@ class Shops:
             name: {"image": image, "environment": {"SERVICE": name}} for name, image in self.images.items()
         }
         services["web"] |= {"secrets": ["key"], "depends_on": {"db": {"condition": "service_started"}}}
+        services["web"] |= self.web
         services["web"]["environment"]["STORE_ID"] = "${STORE}"
         for name in services.keys() - {"web"}:
             services[name]["volumes"] = ["data:/data"]

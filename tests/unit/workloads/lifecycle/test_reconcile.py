@@ -53,7 +53,7 @@ def test_a_stop_is_asked_once() -> None:
 def test_a_newer_epoch_ends_the_older_one_first() -> None:
     old, new = running(assignment("w.0.1", 1)), assignment("w.0.2", 2)
     orders = reconcile(held(old), change(new, base=1), {"w/0": 1})
-    assert orders == (Send(old.key, ev.Dropped(rc.SUPERSEDED)), Take(new))
+    assert orders == (Send(old.key, ev.Dropped(rc.SUPERSEDED, is_awaited=True)), Take(new))
 
 
 def test_a_stale_epoch_touches_nothing() -> None:
