@@ -30,7 +30,7 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 def test_a_random_life_breaks_no_promise(seed, number) -> None:
     dice = random.Random(f"{seed}/{number}")
     with open_shops(dice.randint(2, 4)) as shops:
-        shops.web["restart"] = dice.choice(["always", "no"])
+        shops.web |= dice.choice([{}, {"restart": "always"}])
         Operator(shops, dice).live(STEPS)
 
 
@@ -341,6 +341,7 @@ def test_a_device_is_backed_up_into_a_file_and_restored_from_it() -> None:
         assert "1 of 1 device is backed up" in shops.run_well("backup", "kiosk", "--where", "name==s2")
         shops.check()
         (file,) = shops.world.folder.glob("kiosk-s2-*.tar")
+        assert "only the data of the device s2" in shops.run("restore", file.name, "--as", "copy").output
         with shops.alone("s2"):
             shops.run_well("restore", file.name, "--replace")
         assert shops.list_running("s2")["db"].read("data", "sale") == sales

@@ -73,13 +73,12 @@ class Description:
 
 
 @contextlib.asynccontextmanager
-async def description_of(
-    steps: Steps, application: Application, *, has_files: bool = True
-) -> AsyncIterator[LocalEnd]:
+async def description_of(steps: Steps, application: Application) -> AsyncIterator[LocalEnd]:
     """Yield the sender for an application, in the versions that were chosen for its backup.
 
-    Unless it ``has_files``, the backup lacks uploads and pushed images, and serves only for its volumes.
+    The backup of a device lacks uploads and pushed images: its restore keeps the device's revision.
     """
+    has_files = not application.place
     specs = [whole_spec_of(steps.cluster, row) for row in application.workloads]
     stored = await steps.store.read(queries.images)
     pushed = pushed_digests(specs if has_files else [], stored)

@@ -68,7 +68,7 @@ async def _write(steps: Steps, view: DeviceView, application: Application, job: 
     node, origin = view.node, replace(make_origin(view, application.title), before_deploy=True)
     export = backups.make_export(view, application, node, _list_owners(view, application))
     receiver = ReceiveTarget(application.name, BEFORE_DEPLOY, origin=origin)
-    sender = partial(description_of, steps, application, has_files=False)
+    sender = partial(description_of, steps, application)
     await steps.copy(sender, node.node_uid, receiver, patience_s=0)
     sources, made_ms = (COORDINATOR, node.name), steps.clock.wall_ms()
     archive = ArchiveTarget(application.name, BEFORE_DEPLOY, sources, made_ms, origin=origin, own=export)

@@ -16,6 +16,11 @@ from swarmlet.model.backups import RestoreRequest
 def enter(context: Context, request: RestoreRequest) -> tuple[Context, RestoreRequest]:
     """Return the context and the request of a restore; for a fleet they are those of one device."""
     if not context.services.cluster.apps.find_fleet(app := request.deployment.app):
+        if request.device:
+            raise invalid_request(
+                f"this backup has only the data of the device {request.device}, and {app} is no fleet here",
+                "deploy the fleet first, and restore without  --as",
+            )
         return context, request
     context, _ = places.enter_for_data(context, app, request.node or request.device or "")
     return context, replace(request, only=True, node=context.services.cluster.place)
