@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import random
 import re
+import tarfile
 
 import pytest
 
@@ -25,6 +26,13 @@ LIVES, STEPS = 6, 8
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "number" in metafunc.fixturenames:
         metafunc.parametrize("number", range(LIVES * (metafunc.config.getoption("--explore") or 1)))
+
+
+def deploy_daemon(shops) -> None:
+    db = {"image": "db:0", "volumes": ["data:/data"], "environment": {"SERVICE": "db"}}
+    project = {"name": "kiosk", "services": {"db": db | {"deploy": {"mode": "global"}}}}
+    (shops.world.folder / "compose.yaml").write_text(json.dumps(project | {"volumes": {"data": {}}}))
+    shops.run_well("deploy")
 
 
 def test_a_random_life_breaks_no_promise(seed, number) -> None:
@@ -335,6 +343,35 @@ def test_devices_are_backed_up_apart_and_one_is_restored() -> None:
         assert shops.find_image("s1") == shops.images["web"]
 
 
+def test_a_daemon_is_backed_up_without_its_offline_node_and_no_whole_backup_is_lost() -> None:
+    with open_shops(2, is_deployed=False) as shops:
+        deploy_daemon(shops)
+        words = "backup", "kiosk", "--folder", "backups", "--keep", "1"
+        shops.run_well(*words)
+        shops.switch_off("s2")
+        shops.world.sleep(60)
+        for place in (words, ("backup", "kiosk", "own.tar")):
+            code, output = shops.run(*place)
+            assert (code, "it lacks the volumes on s2, which is offline" in output) == (1, True), output
+        shops.world.sleep(5)
+        shops.run_well(*words, "--partial")
+        assert len([*(shops.world.folder / "nas/backups").glob("*.tar")]) == 3
+        with tarfile.open(shops.world.folder / "own.tar") as archive:
+            assert [any(f"{node}/data" in name for name in archive.getnames()) for node in ("s1", "s2")] == [
+                True,
+                False,
+            ]
+
+
+def test_a_job_runs_once_on_each_device() -> None:
+    with open_shops(2, is_deployed=False) as shops:
+        project = {"name": "chores", "x-fleet": {}, "services": {"clean": {"image": "clean-job:1"}}}
+        (shops.world.folder / "compose.yaml").write_text(json.dumps(project))
+        shops.run_well("deploy")
+        shops.world.sleep(600)
+        assert sorted(one.node for one in shops.programs) == ["s1", "s2"]
+
+
 def test_a_device_is_backed_up_into_a_file_and_restored_from_it() -> None:
     with open_shops(2) as shops:
         sales = shops.list_running("s2")["db"].read("data", "sale")
@@ -452,10 +489,7 @@ def test_a_command_runs_on_each_device_and_later_on_one_that_is_away() -> None:
 def test_a_command_like_a_service_has_the_volume_of_the_node_that_it_names(is_fleet) -> None:
     with open_shops(2, is_deployed=is_fleet) as shops:
         if not is_fleet:
-            db = {"image": "db:0", "volumes": ["data:/data"], "deploy": {"mode": "global"}}
-            project = {"name": "kiosk", "services": {"db": db | {"environment": {"SERVICE": "db"}}}}
-            (shops.world.folder / "compose.yaml").write_text(json.dumps(project | {"volumes": {"data": {}}}))
-            shops.run_well("deploy")
+            deploy_daemon(shops)
 
         def program() -> None:
             request = OneOffRequest(command=("./vacuum",), env={"SERVICE": ""}, detach=True)

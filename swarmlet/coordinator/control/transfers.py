@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+
 import msgspec
 
 from swarmlet.coordinator.apps.operations import Claim, OperationKind
@@ -18,6 +20,7 @@ from swarmlet.coordinator.transfers.application_lookup import (
     application_named,
     application_of,
     make_origin,
+    without_absent,
 )
 from swarmlet.coordinator.transfers.steps import Steps
 from swarmlet.coordinator.transfers.working_versions import data_images, for_backup
@@ -31,6 +34,7 @@ from swarmlet.model.backups import (
     TransferList,
 )
 from swarmlet.model.names import to_node_name
+from swarmlet.model.records import NodeRecord
 from swarmlet.model.volumes import Verified
 
 
@@ -67,15 +71,25 @@ async def cancel(context: Context, job_id: str) -> TransferList:
     return TransferList(items=(job.view,))
 
 
-def _enter(context: Context, reference: str) -> tuple[Context, Application]:
-    """Return what to back up, and where: the application with this name, or that of the workload with it."""
+def _enter(
+    context: Context, reference: str, *, awaited: str = "", since_ms: float = math.inf
+) -> tuple[Context, Application]:
+    """Return what to back up, and where: the application with this name, or that of the workload with it.
+
+    It lacks a daemon's nodes that are offline, or have been since ``since_ms``, but not the ``awaited`` one.
+    """
     context, reference = places.enter_for_data(context, reference)
     cluster = context.services.cluster
     named = application_named(cluster, reference) or application_named(cluster, to_node_name(reference) or "")
     application = named or application_of(cluster, lookup.workload(context, reference))
     if (row := application.workloads[0]).fleet_role and not application.place:
         return _enter(context, row.spec.app)
-    return context, for_backup(cluster, application)
+
+    def is_absent(node: NodeRecord) -> bool:
+        is_away = bool(backups.why_unreachable(cluster, node)) or node.state_since_ms > since_ms
+        return is_away and node.name != awaited
+
+    return context, without_absent(cluster, for_backup(cluster, application), is_absent)
 
 
 # ---- backups
@@ -100,13 +114,13 @@ async def backup_plan(context: Context, ref: str) -> BackupPlan:
         images=data_images(context.services.cluster, application),
         origin=make_origin(context.services.cluster, application.title),
         gaps=tuple(backups.list_gaps(context.services.cluster, application)),
-        is_partial=bool(backups.without_command(context.services.cluster, application)),
+        is_partial=backups.is_partial(context.services.cluster, application),
     )
 
 
 async def export(context: Context, ref: str, source: str) -> Upgrade:
     """Join the caller with one sender, by ``transfer/messages.py``."""
-    context, application = _enter(context, ref)
+    context, application = _enter(context, ref, awaited=source)
     sender = backups.senders(_steps(context), application).get(source)
     if sender is None:
         detail = f"{source} no longer has a volume of {application.name}"
@@ -117,7 +131,7 @@ async def export(context: Context, ref: str, source: str) -> Upgrade:
 
 async def backed_up(context: Context, ref: str, request: BackedUpRequest) -> TransferList:
     """Record that the caller has a whole backup."""
-    context, application = _enter(context, ref)
+    context, application = _enter(context, ref, since_ms=request.made_ms)
     await backups.mark_backed_up(
         _steps(context), application, request.made_ms, Verified() if request.verified else None
     )

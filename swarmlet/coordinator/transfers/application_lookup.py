@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -29,12 +29,14 @@ from swarmlet.model.workload import WorkloadSpec, ends_by_itself, for_node
 class Application(NamedTuple):
     """The workloads of an application, or one workload that has none; ``name`` is that of its backups.
 
-    Each device of a fleet counts as an application, whose ``place`` is the name of its node.
+    Each device of a fleet counts as an application, whose ``place`` is the name of its node. A backup leaves
+    out the nodes with the uids in ``absent``.
     """
 
     name: str
     workloads: tuple[WorkloadRecord, ...]
     place: str = ""
+    absent: frozenset[str] = frozenset()
 
     @property
     def title(self) -> str:
@@ -130,7 +132,22 @@ def owners_by_node(cluster: ClusterState, application: Application) -> dict[str,
             files = None if place in copied else CopiedFolder(folder, 0 if is_named else MOST_UNNAMED)
             by_node[node_uid].append(replace(owner, folder=files))
             copied.add(place)
-    return {node_uid: tuple(found) for node_uid, found in by_node.items()}
+    return {
+        node_uid: tuple(found) for node_uid, found in by_node.items() if node_uid not in application.absent
+    }
+
+
+def without_absent(
+    cluster: ClusterState, application: Application, is_absent: Callable[[NodeRecord], object]
+) -> Application:
+    """Return an application without the absent nodes that have only data of daemons, unless none is left."""
+    owners = owners_by_node(cluster, application)
+    absent = frozenset(
+        uid
+        for uid, on_node in owners.items()
+        if is_absent(cluster.nodes[uid]) and all(f"/{ON_NODE}" in one.tree for one in on_node)
+    )
+    return application._replace(absent=absent) if absent < owners.keys() else application
 
 
 def _place_owners(cluster: ClusterState, application: Application) -> Iterator[tuple[str, Owner]]:

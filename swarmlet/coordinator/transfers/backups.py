@@ -83,6 +83,10 @@ def list_gaps(cluster: ClusterState, application: Application) -> list[str]:
         gaps.append(f"it lacks the volumes of {few(stopped, 5)}, which is stopped")
     if foreign := list_foreign_data([row.spec for row in application.workloads]):
         gaps.append(describe_foreign_data(foreign))
+    if absent := sorted(map(cluster.called, application.absent)):
+        gaps.append(
+            f"it lacks the volumes on {few(absent, 5)}, which is offline. No earlier backup is deleted"
+        )
     if idle := without_command(cluster, application):
         gaps.append(
             f"the backup command of {few(idle, 5)} is skipped: it needs a running replica. No earlier backup"
@@ -93,7 +97,7 @@ def list_gaps(cluster: ClusterState, application: Application) -> list[str]:
 
 def backup_warnings(cluster: ClusterState, application: Application) -> tuple[WarningText, ...]:
     """Return the versions that a backup has, and the volumes that it leaves out since nothing uses them."""
-    owners = owners_by_node(cluster, application)
+    owners = owners_by_node(cluster, application._replace(absent=frozenset()))
     warnings: list[WarningText] = []
     every = [owner for on_node in owners.values() for owner in on_node]
     copied = {volume.key for node in cluster.list_keepers() for volume in volumes_on(node, every)}
@@ -130,6 +134,11 @@ def without_command(cluster: ClusterState, application: Application) -> list[str
         if is_down and (backup := cluster.whole_spec(row.workload_id).backup) and backup.command:
             names.append(row.spec.own_name)
     return names
+
+
+def is_partial(cluster: ClusterState, application: Application) -> bool:
+    """Return whether a backup lacks something that earlier ones may have, and so must not push them out."""
+    return bool(application.absent or without_command(cluster, application))
 
 
 def stopped_with_data(cluster: ClusterState, application: Application) -> list[str]:
@@ -307,7 +316,7 @@ async def back_up(
     job.lack(list_gaps(cluster, application), is_accepted=bool(request.partial))
     backed_up = backed_up_trees(cluster, application)
     keep, origin = (
-        0 if without_command(cluster, application) else request.keep,
+        0 if is_partial(cluster, application) else request.keep,
         make_origin(cluster, application.title),
     )
     origin = replace(origin, before_deploy=is_before_deploy)

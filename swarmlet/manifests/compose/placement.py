@@ -11,7 +11,7 @@ from swarmlet.manifests.compose.fields import Fields
 from swarmlet.manifests.document import Value
 from swarmlet.manifests.values import items_of, parts_of, text_of
 from swarmlet.model.names import LABEL_KEY
-from swarmlet.model.spec import MOST_PIDS, MOST_SPREAD_LABELS
+from swarmlet.model.spec import MOST_PIDS, MOST_SPREAD_LABELS, Mode
 from swarmlet.model.update_policy import MOST_UNAVAILABLE
 
 _GPU_COUNT: Final = (
@@ -31,6 +31,12 @@ _RESTARTS: Final = {
 _ORDERS: Final = {"rollback": "revert", "pause": "pause"}
 #: The longest grace that nodes give; its field takes up to an hour.
 _KEPT_GRACE_S: Final = 600
+
+
+_OTHER_MODE: Final = (
+    "the supported modes are replicated, global and replicated-job. To run a job once on each device, remove"
+    " this line and add  x-fleet: {}  at the top of the file, or use  stratoswarm run --each"
+)
 
 
 class Placement(Fields):
@@ -143,14 +149,11 @@ class Placement(Fields):
         self._fields["replicas"] = value
 
     def _deploy_mode(self, value: Value) -> None:
-        modes = {
-            "replicated": None,
-            "global": "daemon",
-            "replicated-job": "batch",
-            "global-job": "global-job",
-        }
+        modes = {"replicated": None, "global": "daemon", "replicated-job": "batch"}
         mode = modes.get(text_of(value), text_of(value))
-        if mode is not None:
+        if mode not in {None, *Mode}:
+            self._faults.append(value.fault(_OTHER_MODE))
+        elif mode is not None:
             self._fields["mode"] = value._replace(content=mode)
 
     def _deploy_restart_policy(self, value: Value) -> None:

@@ -100,6 +100,7 @@ class Shops:
         )
         if is_update and program.image not in node.engine.images:
             self._broken.append((Promise.READY, f"{program.image} starts on {program.node} unfetched"))
+        node.engine.images.add(program.image)  # a first start pulls it
         values = (*program.secrets.values(), *filter(None, [program.env.get("STORE_ID")]))
         if foreign := [one for one in values if one != SHARED_KEY and f"of {program.node} " not in one]:
             self._broken.append((Promise.APART, f"{program.node} has {foreign}"))

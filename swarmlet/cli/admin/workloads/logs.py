@@ -7,7 +7,8 @@ import contextlib
 import queue
 import threading
 import time
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterator, Mapping
 from functools import partial
 
 from swarmlet.cli.numbers import exact, moment, whole
@@ -21,6 +22,7 @@ from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit, NotFoundError, SwarmletError, usage_error
 from swarmlet.model.fleets import AT_NODE, at_node
 from swarmlet.model.log_lines import PARTS, Line, LineKind, Reader
+from swarmlet.model.spec import Mode
 from swarmlet.model.states import FINISHED, TERMINAL, WorkloadState
 from swarmlet.model.text import one_line
 from swarmlet.model.views import WorkloadView
@@ -115,7 +117,9 @@ def _of_apps(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     ends: queue.SimpleQueue[Exit | OSError] = queue.SimpleQueue()
 
     def show(item: WorkloadView) -> None:
-        writer = Writer(item.name, timestamps=args.timestamps, width=width + len(".0"))
+        writer = Writer(
+            item.name, timestamps=args.timestamps, width=width + len(".0"), nodes=_find_nodes(item)
+        )
         end: Exit | OSError = Exit.FAILED
         try:
             name = item.workload_id if AT_NODE in item.name else at_node(item.workload_id, args.node)
@@ -185,12 +189,20 @@ def _show_replicas(
     ):
         assignments = () if workload is None else workload.assignments
         last = max((assignment.replica for assignment in assignments), default=0)
-        writer = Writer(name, last, timestamps=args.timestamps)
+        writer = Writer(name, last, timestamps=args.timestamps, nodes=_find_nodes(workload))
         return show_lines(partial(api.workloads.lines, args.workload), _query(args), writer, render)
     is_silent = _show_text(api, args.workload, _query(args), render)
     if args.follow and args.replica is None and (not args.node or AT_NODE in workload.name):
         _follow_successors(api, workload, render)
     return is_silent
+
+
+def _find_nodes(workload: WorkloadView | None) -> dict[int, str]:
+    """Return the node of each replica of a daemon, unless its number has been on several."""
+    places = {(one.replica, one.node) for one in workload.assignments} if workload else set()
+    uses = Counter(number for number, _ in places)
+    is_daemon = workload is not None and workload.spec.mode is Mode.DAEMON
+    return {number: node for number, node in places if is_daemon and uses[number] == 1}
 
 
 def _query(args: argparse.Namespace) -> dict[str, str]:
@@ -290,13 +302,18 @@ class Writer:
         ours: bool = False,
         width: int = 0,
         is_numbered: bool = True,
+        nodes: Mapping[int, str] | None = None,
     ) -> None:
-        """Put the replicas of ``name``, up to ``last``, before lines; ``ours`` makes each text one line."""
+        """Put the replicas of ``name``, up to ``last``, before lines; ``ours`` makes each text one line.
+
+        A replica that is in ``nodes`` goes by the name of its node instead of its number.
+        """
         self._ours = ours
         self._timestamps = timestamps
         self._name = name
         self._is_numbered = is_numbered
-        self._width = max(width, len(f"{self._name}.{last}") * is_numbered)
+        self._titles = {number: at_node(name, node) for number, node in (nodes or {}).items()}
+        self._width = max(width, len(f"{self._name}.{last}") * is_numbered, *map(len, self._titles.values()))
         self._is_open = False
         #: Whether it writes the output as it is.
         self.is_plain = not (name or timestamps or ours)
@@ -310,6 +327,7 @@ class Writer:
         head = b""
         if self._name:
             name = f"{self._name}.{line.replica}" if self._is_numbered else self._name
+            name = self._titles.get(line.replica, name)
             head = render.tinted(f"{name:<{self._width}} |", line.replica).encode() + b" "
         if self._timestamps:
             head += f"{exact(line.at_ms)} ".encode()

@@ -47,6 +47,7 @@ def test_a_variable_of_the_devices_stays_in_the_environment(folder, service, fil
         ({"image": "box:${STORE}"}, {}, "STORE"),
         ({"command": ["echo", "${STORE}"]}, {}, "STORE"),
         ({"deploy": {"mode": "global"}}, {}, "remove this line"),
+        ({"deploy": {"mode": "global-job"}}, {"x-fleet": None}, "replicated, global and replicated-job"),
         ({}, {"x-fleet": None, "x-flet": FLEET}, "did you mean x-fleet?"),
         ({}, {"x-fleet": {"on": "role==shop"}}, "where"),
         ({}, {"x-fleet": {"update": {"max_failures": "many"}}}, "a share such as 10%"),
