@@ -89,7 +89,9 @@ def reconcile(
             continue
         rivals = lanes.get(_lane(assignment), ())
         older = (key for key in rivals if key.epoch < assignment.epoch)
-        changes.extend(Send(key, ev.Dropped(SUPERSEDED, is_awaited=True)) for key in older if key not in drops)
+        changes.extend(
+            Send(key, ev.Dropped(SUPERSEDED, is_awaited=True)) for key in older if key not in drops
+        )
         takes.append(Take(assignment))
     return (*ends, *changes, *takes)
 
