@@ -162,5 +162,8 @@ def hand_over(db: sqlite3.Connection, old_uids: Iterable[str], node_uid: str, ef
         taken = {one.app_id for one in apps.read_devices(db, node_uid=node_uid)}
         for instance in apps.read_devices(db, node_uid=old.node_uid):
             if instance.app_id not in taken:
-                device = replace(require_device(instance), node_uid=node_uid, exchange=None, failures=())
+                # The new node has no earlier revision to go back to.
+                device = replace(
+                    require_device(instance), node_uid=node_uid, attempt=None, exchange=None, failures=()
+                )
                 save_device(db, instance, device, effects)
