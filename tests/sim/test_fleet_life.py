@@ -159,11 +159,84 @@ def test_a_device_that_was_away_misses_no_migration() -> None:
             assert shops.list_running(name)["db"].read("data", "done") == ("first-job:1", "second-job:1")
 
 
+def test_a_job_with_another_command_is_another_migration() -> None:
+    with open_shops(2) as shops:
+        shops.switch_off("s2")
+        shops.world.sleep(60)
+        for number, command in enumerate(("first", "first", "second", "third")):
+            shops.images["migrate"], shops.job["command"] = f"migrate-job:{number}", [command]
+            assert shops.deploy().code == 0
+        shops.switch_on("s2")
+        shops.check_updated()
+        assert shops.list_running("s2")["db"].read("data", "done") == tuple(
+            f"migrate-job:{n}" for n in (1, 2, 3)
+        )
+
+
+def test_a_power_cut_in_a_job_fails_at_once_and_no_retry_deletes_the_good_backup() -> None:
+    with open_shops(1) as shops:
+        shops.images["migrate"], before = "migrate-job:1", shops.images["web"]
+        shops.deploy("", "--detach")
+        while not shops.find_image("s1", "migrate"):
+            shops.world.sleep(0.2)
+        shops.switch_off("s1")
+        shops.switch_on("s1")
+        shops.world.sleep(40)
+        assert shops.find_image("s1") == before
+        (good,) = (shops.world.folder / "s1/agent/before-deploy").glob("*.tar")
+        assert shops.deploy().code == 0
+        assert good.exists()
+
+
+@pytest.mark.parametrize("kind", ["", "bad"])
+def test_a_test_group_goes_back_to_the_rollout_that_it_has_overtaken(kind) -> None:
+    with open_shops(3) as shops:
+        close_window_of(shops, "s2")
+        shops.run_well("nodes", "label", "s1", "ring=test")
+        shops.deploy()
+        image, other = shops.images["web"], shops.list_running("s3")
+        shops.deploy(kind, "--canary", "ring==test")
+        if not kind:
+            shops.run_well("rollback", "kiosk")
+        shops.settle()
+        assert (shops.find_image("s1"), shops.list_running("s3")) == (image, other)
+
+
+def test_neither_a_restore_nor_a_wrong_time_zone_opens_a_window() -> None:
+    with open_shops(2) as shops:
+        first = shops.images["web"]
+        shops.run_well("backup", "kiosk", "--folder", "backups")
+        close_window_of(shops, "s2")
+        shops.run_well("nodes", "label", "s1", "timezone=Europe/Berln")
+        assert "s1: blocked: its label timezone is wrong" in shops.deploy().output
+        shops.run_well("restore", "kiosk", "--folder", "backups", "--to", "s2", "--replace")
+        shops.settle()
+        assert [shops.find_image(name) for name in ("s1", "s2")] == [first, first]
+
+
+def test_a_request_that_cannot_mean_what_it_says_is_refused() -> None:
+    with open_shops(2) as shops:
+        assert "name only one device" in shops.run("restart", "kiosk/web@s1", "--node", "s2").output
+        shops.top["secrets"] = {"key": {"file": "key"}}
+        shops.deploy()
+        assert (
+            "secret set kiosk.key"
+            in shops.run("secret", "set", "key", "--node", "s1", "--file", "key").output
+        )
+        shops.run_well("rm", "kiosk")
+        assert shops.run("update", "status", "kiosk").code == Exit.NOT_FOUND
+
+
+def close_window_of(shops, name: str) -> None:
+    """Give the file a window that is open now, and opens on one device within an hour."""
+    hour = shops.world.clock.wall_ms() // 3_600_000
+    shops.update["window"] = f"{(hour - 1) % 24:02}:00-{(hour + 2) % 24:02}:00"
+    shops.run_well("nodes", "label", name, "timezone=Etc/GMT+2")
+
+
 def test_a_window_is_in_each_devices_own_time_zone() -> None:
     with open_shops(2) as shops:
-        hour = shops.world.clock.wall_ms() // 3_600_000
-        shops.update["window"] = f"{(hour - 1) % 24:02}:00-{(hour + 2) % 24:02}:00"
-        shops.run_well("nodes", "label", "s2", "timezone=Etc/GMT+2")
+        close_window_of(shops, "s2")
         code, output = shops.deploy()
         assert (code, shops.list_reached(image := shops.images["web"])) == (0, {"s1"}), output
         assert image in shops.world.nodes["s2"].engine.images
@@ -525,6 +598,7 @@ def test_a_technician_sees_and_restarts_only_the_devices_of_their_shop(monkeypat
                 assert shops.run(*words.split(), "--node", "s2").code == Exit.NOT_FOUND
             assert shops.list_running("s1").keys() == before.keys()
             assert shops.list_running("s1")["web"] is not before["web"]
+            assert "add  --node NODE" in shops.run("restart", "kiosk/web").output
             shops.set_store("s1")
             refused = (
                 "restart kiosk/web", "restart --app kiosk", "stop --app kiosk", "stop kiosk/web", "rm kiosk",

@@ -262,7 +262,8 @@ def _remove(name: str, args: argparse.Namespace, api: Api, render: Renderer) -> 
     if node.shared_secrets:
         render.warn(
             f"{node.name} has had these secrets of the cluster: {', '.join(node.shared_secrets)}. If it is in"
-            f" other hands now, change them:  stratoswarm secret set {node.shared_secrets[0]}"
+            f" other hands now, change them:  stratoswarm secret set {node.shared_secrets[0]}  or, for"
+            " one that a Compose file reads from a file, change that file and deploy"
         )
     if args.block:
         render.say(

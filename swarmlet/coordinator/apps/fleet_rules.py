@@ -66,18 +66,20 @@ def revert_rollout(fleet: Fleet, keeps: Iterable[str], failure: str) -> Fleet:
     rollout = FleetRollout(
         failed.number + 1, good, good, reverted=failed.target.revision, why_reverted=failure
     )
-    left_jobs = {job: last for job, last in fleet.left_jobs.items() if job not in good.services}
+    left_jobs = {key: last for key, last in fleet.left_jobs.items() if last.revision < good.revision}
     kept = tuple(sorted({*fleet.keeps, *keeps}))
     return replace(fleet, current=good, rollout=rollout, left_jobs=left_jobs, keeps=kept)
 
 
 def promote(fleet: Fleet, jobs: Iterable[str], now_ms: int) -> Fleet:
-    """Return a fleet whose rollout has succeeded; ``jobs`` are those of the target that it replaces."""
+    """Return a fleet whose rollout has succeeded; it no longer has the ``jobs`` of the last target."""
     old, new = fleet.current, fleet.rollout.target
     left = {
-        job: Target(old.revision, {job: old.services[job]}) for job in jobs if old.revision < new.revision
+        f"{job}.{old.services[job]}": Target(old.revision, {job: old.services[job]})
+        for job in jobs
+        if old.revision < new.revision
     }
-    left_jobs = {job: last for job, last in (fleet.left_jobs | left).items() if job not in new.services}
+    left_jobs = {key: last for key, last in (fleet.left_jobs | left).items() if last.revision < new.revision}
     keeps = fleet.keeps if is_promoted(fleet) else ()
     return replace(
         fleet, current=new, rollout=replace(fleet.rollout, ended_ms=now_ms), left_jobs=left_jobs, keeps=keeps
@@ -119,7 +121,8 @@ def find_missed_job(
         return None
     missed = [
         (last.revision, job)
-        for job, last in app.fleet.left_jobs.items()
+        for last in app.fleet.left_jobs.values()
+        for job in last.services
         if own.revision <= last.revision < wanted.revision
         and (own.services.get(job) != last.services[job] or job in unfinished)
     ]

@@ -126,7 +126,7 @@ class Fleet(msgspec.Struct, frozen=True, omit_defaults=True):
         rollout: Its last change.
         restarts: How often each service was restarted on all devices.
         secrets: The version of each secret of the cluster that one of its revisions uses.
-        left_jobs: For each job that has left the app, the last revision that had it.
+        left_jobs: Each job that has left the app or got another command, in the last revision that had it.
         keeps: The services whose new images may have converted their data before a rollout was taken back.
     """
 

@@ -148,6 +148,8 @@ def _on_device(context: Context, reference: str, node_name: str) -> WorkloadReco
         return named
     spec = named.spec
     view = device(context, spec.app or spec.name, node_name)
+    if named.is_on_device and named.instance != view.instance.instance_id:
+        raise invalid_request(f"{reference[:200]} is not on {view.node.name}", "name only one device")
     if row := find_latest(view, view.instance.instance_id, spec.own_name):
         return row
     hint = f"to see why, run  stratoswarm update status {spec.app}"

@@ -10,7 +10,7 @@ from swarmlet.coordinator.joining.admission_rules import Ceiling
 from swarmlet.coordinator.joining.token_claims import NO_DOCKER, NO_ROOT
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.lost_volumes import is_of_daemon
-from swarmlet.coordinator.state.names import shown_name
+from swarmlet.coordinator.state.names import is_over, shown_name
 from swarmlet.coordinator.state.old_copies import is_leftover
 from swarmlet.coordinator.state.volume_locations import known_on
 from swarmlet.coordinator.state.volume_owners import name_volume
@@ -88,7 +88,7 @@ def consequences(cluster: ClusterState, node: NodeRecord) -> Iterator[str]:
 
 def naming(cluster: ClusterState, before: NodeRecord, after: NodeRecord) -> list[str]:
     """Return the workloads for which a node is another one after a change of its name or id."""
-    specs = (workload.spec for workload in cluster.listed.values() if not workload.stopping)
+    specs = (workload.spec for workload in cluster.listed.values() if not is_over(cluster, workload))
     return sorted({shown_name(cluster, spec) for spec in specs if _tells_apart(spec, before, after)})
 
 

@@ -300,6 +300,9 @@ class _Planner:
                 why := failures.fault_of(row, self._observe(row), row.version)
             ):
                 return Culprit(row, why)
+            # A run that a power cut has ended is not repeated, so no wait can help.
+            if ended := [one for one in records if one.state is AssignmentState.FAILED and not one.stop]:
+                return Culprit(row, Why(ended[0].reason, cause_of(ended[0])))
         return None
 
     @cached_property

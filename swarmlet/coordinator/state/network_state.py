@@ -250,6 +250,8 @@ class NetworkState:
         row = self._workloads.get(report.workload_id)
         if row is None or node_uid not in self._nodes_of(row):
             return
+        if row.is_on_device:
+            self._cluster.standings.touch_node(node_uid)
         problems = tuple(printable(text, net.MOST_TEXT) for text in report.problems[: net.MOST_PROBLEMS])
         self._reports[row.workload_id][node_uid] = net.NetworkReport(
             row.workload_id,

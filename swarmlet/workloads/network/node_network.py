@@ -282,7 +282,10 @@ class NodeNetwork:
         for workload_id in workloads.union(*map(table.list_members, apps)):
             self._follow_replicas(workload_id, of_device)
         apps.update(table.members[key].app for key in workloads & table.members.keys())
-        self._node_ports.follow({key: self._list_node_ports(key) for key in workloads})
+        ports = {key: self._list_node_ports(key) for key in workloads}
+        if numbers := frozenset(row.port.publish or 0 for rows in ports.values() for row in rows):
+            self._parts.settings.give_up_ports(numbers)
+        self._node_ports.follow(ports)
         self._marked_apps, self._marked_workloads = set(), set()
         hello = net.NetworkHello() if self.forwarder.direct is None else self.forwarder.direct.hello()
         self._put_news("", hello)

@@ -173,7 +173,8 @@ class Transfers:
             raise failures[0]
         written = await in_thread(partial(folder_backups.write, folder, target, self._verified))
         app = target.origin.app.partition(AT_NODE)[0]
-        await asyncio.to_thread(own_backups.forget, folder, app, written.path.rpartition("/")[2])
+        if target.keep:
+            await asyncio.to_thread(own_backups.forget, folder, app, written.path.rpartition("/")[2])
         return written
 
     async def _staging_path(self, name: str) -> str:

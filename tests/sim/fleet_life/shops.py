@@ -54,8 +54,8 @@ class Shops:
         self.world: World
         self.images = {"web": "", "db": "db:0"}
         self.update: dict[str, object] = {"deadline": f"{DEADLINE_S}s"}
-        #: Further keys at the top of the file, and of ``web``.
-        self.top, self.web = dict[str, object](), dict[str, object]()
+        #: Further keys at the top of the file, of ``web``, and of each job.
+        self.top, self.web, self.job = dict[str, object](), dict[str, object](), dict[str, object]()
         #: The revision that each image of ``web`` came with.
         self.revisions: dict[str, int] = {}
         self.members, self.pinned, self.stopped = set[str](), set[str](), set[str]()
@@ -141,6 +141,7 @@ class Shops:
         for name in services.keys() - {"web"}:
             services[name]["volumes"] = ["data:/data"]
         for name in services.keys() - {"web", "db"}:
+            services[name] |= self.job
             services["web"]["depends_on"][name] = {"condition": "service_completed_successfully"}
         fleet = {"where": "role==shop", "variables": ["STORE"], "update": self.update}
         top = {

@@ -149,7 +149,10 @@ class _Guarded:
         if isinstance(command, SetVariables):
             is_inside = command.node_uid in self._section.nodes
         if not is_inside or not all(has_workload(self._scope, spec) for spec in specs):
-            raise error(Code.OUTSIDE_THE_SCOPE, user=command.actor.partition(":")[2], scope=self._scope)
+            is_fleet = any(row and row.is_pattern for row in map(self._section.workloads.get, ids))
+            hint = "to restart, stop or start it on one of your devices, add  --node NODE" * is_fleet
+            user = command.actor.partition(":")[2]
+            raise error(Code.OUTSIDE_THE_SCOPE, user=user, scope=self._scope, instead=hint)
         return await self._writer.apply(command)
 
 

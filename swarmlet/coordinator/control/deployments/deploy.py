@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import secrets
 from collections import Counter
 from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, Sequence
@@ -353,6 +354,8 @@ async def enact(context: Context, plan: Plan) -> None:
     updated = [(row, pull_rules.note_steps(spec, steps)) for row, spec in noted(Change.UPDATE)]
     await note(context, request.app, updated)
     listening = await context.services.check_ports([row.workload_id for row, _ in updated])
+    if request.fleet and _changes(diffs):
+        await _end_overtaken(context, request.app)
     command = make_command(context, plan, listening)
     changes_records = (
         command.fleet or command.source or (command.aim and replace(command.aim, unproven={}) != Aim())
@@ -363,6 +366,14 @@ async def enact(context: Context, plan: Plan) -> None:
     if _changes(diffs) or ends_setback or plan.steer or plan.released or changes_records or command.operation:
         await context.writer.apply(command)
     await note(context, request.app, noted(*KEEPS_VERSION))
+
+
+async def _end_overtaken(context: Context, app: str) -> None:
+    from swarmlet.coordinator.control.fleets.verdicts import conclude_overtaken  # noqa: PLC0415 - for fleets alone
+
+    if command := conclude_overtaken(context.services.cluster, app, context.now_ms()):
+        with contextlib.suppress(LostRaceError):  # it has ended by itself
+            await context.writer.apply(command)
 
 
 def _changes(diffs: Iterable[Difference]) -> bool:

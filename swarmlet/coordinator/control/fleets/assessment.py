@@ -107,10 +107,10 @@ class Assessor:
         """Return the next step towards an order."""
         view, is_own = self._view, self._need.is_own
         specs, missing = self._pattern.fill_specs(view, order.target)
-        if missing:
-            return self._report(DeviceState.BLOCKED, f"it has no value for {few(sorted(missing), _NAMED)}")
-        is_running = bool(self._health.serving)
-        is_urgent = is_own or not is_running or self._is_restart(order)
+        is_urgent = is_own or not self._device.given.target.services or self._is_restart(order)
+        lack = f"it has no value for {few(sorted(missing), _NAMED)}" if missing else ""
+        if fault := lack or ("" if is_urgent else windows.check_zone(view)):
+            return self._report(DeviceState.BLOCKED, fault)
         wait = None if is_urgent else windows.find_wait(view, self._now.now_ms)
         errand, change = self._images.find(view, order, needs_fresh=wait is None and not has_turn), None
         if errand is None and not (change := plan_change(view, order, specs)).is_noticed:
@@ -176,7 +176,8 @@ class Assessor:
         is_stuck = self._health.ailing is not None and not ends_by_itself(self._health.ailing.spec)
         if command is None and self._is_open and is_superseded and is_stuck:
             command = abandon_attempt(self._view, self._now, "another revision has taken its place")
-        detail = f"switching to revision {given.target.revision}"
+        is_stopping = self._is_halted or is_stopped_by_user(self._view)
+        detail = "stopping" if is_stopping else f"switching to revision {given.target.revision}"
         if self._health.ailing:
             detail += f"; {self._health.ailing.spec.own_name}: {self._health.reason}"
         mark = Mark.TURN if self._is_open and attempt and attempt.rollout else Mark.COMING
@@ -209,14 +210,24 @@ class Assessor:
                 " kept; to go on without it:"
                 f"  stratoswarm update pin {self._view.app.name} --node NODE --to REVISION",
             )
-        if health.ailing:
-            return self._report(DeviceState.UNHEALTHY, f"{health.ailing.spec.own_name}: {health.reason}")
+        ailment = f"{health.ailing.spec.own_name}: {health.reason}" if health.ailing else ""
+        if trouble := ailment or self._find_closed_port():
+            return self._report(DeviceState.UNHEALTHY, trouble)
         if device.pin:
             return self._report(DeviceState.PINNED)
         is_behind = device.given.target.revision != self._fleet.rollout.target.revision or self._need.order
         is_kept_back = is_behind and (is_held(self._fleet) or not is_promoted(self._fleet))
         state = DeviceState.WAITING if is_kept_back else DeviceState.RUNNING
         return self._report(state, "waiting for the rollout to go on" if is_kept_back else "")
+
+    def _find_closed_port(self) -> str:
+        """Return why the device cannot open a published port, which is the only way to its service."""
+        for row in (row for row in self._view.listed.values() if row.spec.ports and not row.stopping):
+            report = self._context.services.network.reports_of(row.workload_id).get(self._view.node.node_uid)
+            published = {port.publish for port in row.spec.ports if port.publish}
+            if report and report.problems and not published.issubset(report.opened):
+                return f"{row.spec.own_name}: {report.problems[0].partition(';')[0]}"
+        return ""
 
     @cached_property
     def _has_recovered(self) -> bool:

@@ -71,7 +71,12 @@ async def _write(steps: Steps, view: DeviceView, application: Application, job: 
     sender = partial(description_of, steps, application)
     await steps.copy(sender, node.node_uid, receiver, patience_s=0)
     sources, made_ms = (COORDINATOR, node.name), steps.clock.wall_ms()
-    archive = ArchiveTarget(application.name, BEFORE_DEPLOY, sources, made_ms, origin=origin, own=export)
+    # After a failed change the data may be half converted, and the earlier backup has the last good state.
+    attempt = view.device.attempt
+    keep = 0 if attempt and any(one.at_ms == attempt.at_ms for one in view.device.failures) else 1
+    archive = ArchiveTarget(
+        application.name, BEFORE_DEPLOY, sources, made_ms, keep, origin=origin, own=export
+    )
     with commands_sealed(view, application):
         written = await backups.write_archive(steps, node, archive, job)
     job.report(f"wrote {written.path} on {node.name}")

@@ -43,7 +43,8 @@ def find_fleet(context: Context, name: str) -> tuple[App, Fleet]:
     """
     cluster = context.services.cluster
     app = cluster.apps.find(name) or cluster.apps.find(to_node_name(name) or "")
-    if app is None or not cluster.names.of_app(app.name):
+    instance = cluster.whole.apps.instances.get(cluster.whole.apps.find_instance(app.name)) if app else None
+    if app is None or not cluster.names.of_app(app.name) or (instance and not instance.target.services):
         raise error(Code.WORKLOAD_NOT_FOUND, name=name[:255])
     if app.fleet is None:
         hint = "to run it on each device, add  x-fleet: {where: KEY==VALUE}  at the top of its file"

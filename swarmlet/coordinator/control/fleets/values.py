@@ -11,6 +11,7 @@ from swarmlet.coordinator.control.access.privileged_apps import refuse_privilege
 from swarmlet.coordinator.control.access.roles import Role
 from swarmlet.coordinator.control.context import Context
 from swarmlet.coordinator.control.deployments.deploy import TRIES
+from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.device_values import SEALED_AS, open_variables
 from swarmlet.coordinator.store import queries
 from swarmlet.coordinator.store.fleet_commands import SetVariables
@@ -70,6 +71,7 @@ async def put_secret(context: Context, ref: str, name: str, request: SecretReque
             f"a node cannot have a secret named {name[:63]!r}: {why}",
             "stratoswarm secret set api_key --node NODE",
         )
+    _refuse_short_name(context.services.cluster, name)
     for tries_left in reversed(range(0 if request.dry_run else TRIES)):
         node = await lookup.member(context, ref)
         record = await context.reader.read(queries.secret, name, node.values.secrets.get(name, 0))
@@ -96,6 +98,18 @@ async def put_secret(context: Context, ref: str, name: str, request: SecretReque
             if not tries_left:
                 raise
     return await get(context, ref)
+
+
+def _refuse_short_name(cluster: ClusterState, name: str) -> None:
+    """Refuse the name that a secret has in a Compose file if the cluster knows it under that of its app."""
+    rows = (row for row in cluster.listed.values() if row.is_pattern and not row.stopping)
+    used = {secret.name: row.spec.app for row in rows for secret in row.spec.secrets}
+    longer = sorted(one for one, app in used.items() if one == f"{app}.{name}")
+    if longer and name not in used:
+        raise invalid_request(
+            f"no fleet uses a secret named {name}; a secret from a file has the name of its app in front",
+            f"stratoswarm secret set {longer[0]} --node NODE",
+        )
 
 
 async def remove_secret(context: Context, ref: str, name: str) -> NodeValuesView:

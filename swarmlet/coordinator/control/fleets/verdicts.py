@@ -27,18 +27,42 @@ def conclude(cluster: ClusterState, app: App, fleet: Fleet, now_ms: int) -> Depl
     verdict = fleet_rules.judge_rollout(fleet, cluster.standings.tallies[app.app_id].marks, now_ms)
     if verdict is Verdict.GO_ON:
         return None
-    pattern = cluster.apps.instances[cluster.apps.find_instance(app.name)]
     if verdict is Verdict.REVERT:
+        pattern = cluster.apps.instances[cluster.apps.find_instance(app.name)]
         return _revert(cluster, app, fleet, pattern, now_ms)
-    if verdict is Verdict.HALT:
-        ended = replace(
-            fleet, rollout=replace(fleet.rollout, failure=_describe_failures(cluster, app, fleet))
-        )
-    else:
-        definitions = (find_definition(cluster, pattern, *one) for one in fleet.current.services.items())
-        ended = fleet_rules.promote(
-            fleet, (one.key.service for one in definitions if one and is_job(one)), now_ms
-        )
+    if verdict is Verdict.SUCCEED:
+        return _promote(cluster, app, fleet, now_ms)
+    halted = replace(fleet, rollout=replace(fleet.rollout, failure=_describe_failures(cluster, app, fleet)))
+    return SteerFleet(at_ms=now_ms, actor=ACTOR, app=app.name, base=fleet.rollout, fleet=halted)
+
+
+def conclude_overtaken(cluster: ClusterState, name: str, now_ms: int) -> SteerFleet | None:
+    """Return the command that ends the rollout which a new deployment overtakes, if it has worked so far.
+
+    The new one then goes back to that revision, and not to the one before it.
+    """
+    app = cluster.apps.find(name)
+    if app is None or app.fleet is None or fleet_rules.is_promoted(app.fleet):
+        return None
+    rollout, tally = app.fleet.rollout, cluster.standings.tallies[app.app_id]
+    is_released = not (rollout.canary or rollout.is_paused or rollout.failure)
+    has_worked = tally.updated[rollout.target.revision] > tally.marks[Mark.FAILED]
+    return _promote(cluster, app, app.fleet, now_ms) if is_released and has_worked else None
+
+
+def _promote(cluster: ClusterState, app: App, fleet: Fleet, now_ms: int) -> SteerFleet:
+    pattern = cluster.apps.instances[cluster.apps.find_instance(app.name)]
+
+    def list_commands(target: Target) -> dict[str, object]:
+        definitions = (find_definition(cluster, pattern, *one) for one in target.services.items())
+        specs = {one.key.service: one.record.spec for one in definitions if one and is_job(one)}
+        return {job: (one.command, one.container and one.container.entrypoint) for job, one in specs.items()}
+
+    # A new image of a job brings all of its migrations. Another command is another job.
+    old, new = list_commands(fleet.current), list_commands(fleet.rollout.target)
+    gone = old.keys() - fleet.rollout.target.services.keys()
+    left = sorted(job for job in old if job in gone or new.get(job, old[job]) != old[job])
+    ended = fleet_rules.promote(fleet, left, now_ms)
     return SteerFleet(at_ms=now_ms, actor=ACTOR, app=app.name, base=fleet.rollout, fleet=ended)
 
 

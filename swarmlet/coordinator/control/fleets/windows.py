@@ -12,6 +12,13 @@ from swarmlet.coordinator.state.devices import DeviceView
 ZONE_LABEL: Final = "timezone"
 
 
+def check_zone(view: DeviceView) -> str:
+    """Return why the label of a device does not tell when its window opens."""
+    zone = view.node.labels.get(ZONE_LABEL) if view.fleet.settings.update.window else None
+    problem = time_zones.unknown(zone) if zone else None
+    return f"its label {ZONE_LABEL} is wrong: {problem[0]}; {problem[1]}" if problem else ""
+
+
 def find_wait(view: DeviceView, now_ms: int) -> Wait | None:
     """Return until when a device has to wait for its window; ``None`` if it may switch now."""
     if not (hours := view.fleet.settings.update.window):

@@ -39,13 +39,12 @@ def refuse_unfit(view: DeviceView, request: RestoreRequest) -> None:
         hint = f"first run  stratoswarm start {app} --node {node}  or see  stratoswarm update status {app}"
         raise invalid_request(f"{app} is not deployed on {node}, or is stopped there", hint)
     made = {one.target.revision: one.at_ms or 0 for one in view.app.revisions}
-    for job, last in sorted(view.fleet.left_jobs.items(), key=lambda one: one[1].revision):
+    for last in sorted(view.fleet.left_jobs.values(), key=lambda one: one.revision):
+        ((job, first),) = last.services.items()
+        # A job that has run under that name before this one was deployed was an earlier one.
+        lacks_job = job not in (request.done or ()) or (request.made_ms or 0) < made.get(first, 0)
         is_passed = last.revision < view.instance.target.revision
-        if (
-            is_passed
-            and job not in (request.done or ())
-            and (request.made_ms or 0) < _bound(made, last.revision)
-        ):
+        if is_passed and lacks_job and (request.made_ms or 0) < _bound(made, last.revision):
             raise invalid_request(
                 f"the data in this backup has not had the job {job}, which {app} no longer has",
                 f"run  stratoswarm update pin {app} --node {node} --to {last.revision}  first, and"

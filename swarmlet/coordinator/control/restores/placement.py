@@ -169,7 +169,10 @@ class Restore(NamedTuple):
         context, request, specs, owners, notes, idle, _ = self
         cluster = context.services.cluster
         if cluster.place:
-            notes = (f"{self.name} keeps its revision", *restore_plans.describe_reruns(self._foresee_jobs()))
+            reruns = restore_plans.describe_reruns(self._foresee_jobs())
+            notes: tuple[str, ...] = (f"{self.name} keeps its revision", *reruns)
+            if self.request.device and self.request.device != cluster.place:
+                notes = (f"this backup has the data of another device, {self.request.device}", *notes)
             on_node = dict.fromkeys(owners, cluster.place)
             return RestorePlan(name=self.transfer, nodes=on_node, notes=notes, is_device=True)
         nodes = restore_plans.nodes_for(cluster, pool_of(cluster), specs, owners, self._wanted)
