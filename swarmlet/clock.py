@@ -63,9 +63,9 @@ def boot_id() -> str | None:
         return None
 
 
-def name_time_zone() -> str:
-    """Return the name of this Unix machine's time zone; it may be empty, or no name of the IANA."""
-    named = os.environ.get("TZ", "").removeprefix(":")
+def name_time_zone(tz: str | None) -> str:
+    """Return this Unix machine's time zone, given the variable ``TZ``; it may be empty, or no IANA name."""
+    named = (tz or "").removeprefix(":")
     if named and not named.startswith("/"):
         return named
     found = re.search(r"/zoneinfo(?:\.default)?/(?:posix/)?(.*)", os.path.realpath(named or "/etc/localtime"))

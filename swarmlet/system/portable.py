@@ -69,7 +69,7 @@ def time_zone() -> str:
         return windows.time_zone()
     from swarmlet.clock import name_time_zone
 
-    return name_time_zone()
+    return name_time_zone(os.environ.get("TZ"))
 
 
 def has_screen() -> bool:

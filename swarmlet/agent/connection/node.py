@@ -28,6 +28,7 @@ from swarmlet.agent.host.durability import dies_with_container
 from swarmlet.clock import name_time_zone
 from swarmlet.config import devices, sharing
 from swarmlet.config.folders import lent_folders
+from swarmlet.config.load import foreign_variable
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.identity import store as cr
 from swarmlet.identity.rotation import renewal_is_due
@@ -251,7 +252,7 @@ class Node:
             connections=min(MOST_CONNECTIONS, most_connections(self.profile.hardware.memory_gb)),
             low_data=self.low_data_wish,
             fallbacks=self._workloads.fallbacks or msgspec.UNSET,
-            zone=name_time_zone() or msgspec.UNSET,
+            zone=name_time_zone(foreign_variable("TZ")) or msgspec.UNSET,
             offset_s=time.localtime().tm_gmtoff,
         )
 

@@ -170,7 +170,7 @@ class Restore(NamedTuple):
         cluster = context.services.cluster
         if cluster.place:
             reruns = restore_plans.describe_reruns(self._foresee_jobs())
-            notes: tuple[str, ...] = (f"{self.name} keeps its revision", *reruns)
+            notes = (f"{self.name} keeps its revision", *reruns)
             if self.request.device and self.request.device != cluster.place:
                 notes = (f"this backup has the data of another device, {self.request.device}", *notes)
             on_node = dict.fromkeys(owners, cluster.place)

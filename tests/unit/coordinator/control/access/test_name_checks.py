@@ -100,7 +100,7 @@ PLAIN = {
     "ExecRequest": "command terminal replica",
     "ShellRequest": "command terminal",
     "RebootRequest": "boot_id",
-    "OneOffRequest": "command entrypoint env user terminal no_deps detach",
+    "OneOffRequest": "command entrypoint env user terminal no_deps detach replica",
     "PinRequest": "revision is_previous",
     "VariablesRequest": "variables",
     "FleetSettings": "variables update",
@@ -135,7 +135,7 @@ PLAIN = {
     "LoginRequest": "code digest",
 }
 PLAIN_QUERIES = """after all before block follow leave-volumes limit offset parts port previous prune replica
-    since size span state tail verify view wait people work"""
+    since size span state tail verify view wait people work fleets"""
 
 
 def structs_in(*types: Any) -> set[type]:
