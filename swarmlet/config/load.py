@@ -53,6 +53,7 @@ OUTSIDE = frozenset(
         "SSH_AUTH_SOCK",
         "DBUS_SESSION_BUS_ADDRESS",
         "DISPLAY",
+        "TZ",
     }
 )
 

@@ -108,7 +108,7 @@ PLAIN = {
     "LabelsRequest": "stop_apps",
     "RenameRequest": "stop_apps",
     "AttachRequest": "terminal",
-    "OneOff": "of app together terminal detached",
+    "OneOff": "of app together terminal detached node_uid",
     "FilesRequest": "path into replica",
     "OutputsRequest": "path replica",
     "AppSource": "folder repository",
