@@ -35,6 +35,7 @@ METADATA_CLOSED: Final = "metadata-closed"
 CLOSED_ENGINES: Final = frozenset({CLOSED_TO_SERVICE, CLOSED_TO_USER})
 #: The facts that some workloads need of their node.
 PERMISSIONS: Final = frozenset({PRIVILEGED, HOST_PORTS, APART})
+_NO_PERMISSIONS: Final = frozenset[str]()
 _OF_SANDBOX: Final = frozenset({UNISOLATED, SHARES_PROC, METADATA_CLOSED})
 FACTS: Final = PERMISSIONS | CLOSED_ENGINES | _OF_SANDBOX | {UNGUARDED, MAPS_ROOT, EXPORTS_LOGS}
 
@@ -69,4 +70,4 @@ def apply_engine_facts(facts: Collection[str], engine: EngineReport) -> frozense
 def find_permissions(spec: WorkloadSpec) -> frozenset[str]:
     """Return those of :data:`PERMISSIONS` that a workload needs of its node."""
     needs = {PRIVILEGED: host_access(spec), HOST_PORTS: host_ports(spec), APART: needs_network_apart(spec)}
-    return frozenset(name for name, is_needed in needs.items() if is_needed)
+    return frozenset(name for name, is_needed in needs.items() if is_needed) or _NO_PERMISSIONS

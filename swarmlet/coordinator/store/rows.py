@@ -43,7 +43,8 @@ _texts: Final = msgspec.json.Decoder(tuple[str, ...])
 _labels: Final = msgspec.json.Decoder(dict[str, str])
 _limits: Final = msgspec.json.Decoder(dict[str, float])
 _values: Final = msgspec.json.Decoder(NodeValues)
-_spec: Final = msgspec.json.Decoder(WorkloadSpec)
+#: The devices of a fleet have the same specifications, and so share one value of each.
+_decode_spec: Final = functools.lru_cache(maxsize=64)(msgspec.json.Decoder(WorkloadSpec).decode)
 _rollout: Final = msgspec.json.Decoder(Rollout)
 _sizes: Final = msgspec.json.Decoder(dict[str, int])
 _runs: Final = msgspec.json.Decoder(tuple[Ran, ...])
@@ -142,7 +143,7 @@ def workload(row: Row) -> WorkloadRecord:
     workload_id, spec, created_ms, created_by, stopping, reason, env, version, rollout, instance, role = row
     return WorkloadRecord(
         workload_id,
-        _spec.decode(spec),
+        _decode_spec(spec),
         created_ms,
         created_by,
         bool(stopping),
@@ -158,7 +159,7 @@ def workload(row: Row) -> WorkloadRecord:
 def version(row: Row) -> VersionRecord:
     """Return the earlier version of a workload in a row of :data:`VERSION`."""
     workload_id, number, spec, env = row
-    return VersionRecord(workload_id, number, _spec.decode(spec), None if env is None else closed_env(env))
+    return VersionRecord(workload_id, number, _decode_spec(spec), None if env is None else closed_env(env))
 
 
 def image(row: Row, used_by: tuple[str, ...] = ()) -> ImageRecord:
@@ -198,7 +199,7 @@ def record(row: Row) -> AuditRecord:
 
 def spec(text: str) -> WorkloadSpec:
     """Return a workload's spec from its column."""
-    return _spec.decode(text)
+    return _decode_spec(text)
 
 
 def closed_env(packed: bytes) -> ClosedEnv:

@@ -132,9 +132,11 @@ class DeviceImages:
             specs = (for_node(one.record.spec) for one in filter(None, map(apps.definitions.get, keys)))
             return {image_of(image) for spec in specs for image in all_images(spec)}
 
-        if device.attempt and device.attempt.before.target != device.given.target:
-            kept = list_images(device.given.target, device.attempt.before.target)
-            if older := list_images(*(one.target for one in view.app.revisions)) - kept:
-                self._tasks.create_task(
-                    remove_images(self._services.members, device.node_uid, tuple(sorted(older)))
-                )
+        if device.attempt is None or device.attempt.before.target == device.given.target:
+            return
+        sides = device.given.target, device.attempt.before.target
+        others = [one.target for one in view.app.revisions if one.target not in sides]
+        if others and (older := list_images(*others) - list_images(*sides)):
+            self._tasks.create_task(
+                remove_images(self._services.members, device.node_uid, tuple(sorted(older)))
+            )
