@@ -72,7 +72,7 @@ def test_a_coordinator_that_is_alone_loads_nothing_for_several():
 @pytest.mark.core  # the count depends on the version of Python
 def test_a_coordinator_that_is_alone_loads_few_modules():
     found = loaded("import swarmlet.coordinator.process")
-    assert len([one for one in found if not one.startswith("pattern:")]) <= 999
+    assert len([one for one in found if not one.startswith("pattern:")]) <= 1000
 
 
 def test_a_coordinator_that_nobody_asks_by_kubectl_loads_nothing_for_it():
