@@ -145,7 +145,8 @@ def without_absent(
     absent = frozenset(
         uid
         for uid, on_node in owners.items()
-        if is_absent(cluster.nodes[uid]) and all(f"/{ON_NODE}" in one.tree for one in on_node)
+        if is_absent(cluster.nodes[uid])
+        and all(one.tree.rpartition("/")[2].startswith(ON_NODE) for one in on_node)
     )
     return application._replace(absent=absent) if absent < owners.keys() else application
 
