@@ -19,8 +19,8 @@ from typing import Any
 import elf
 import source
 
-#: The Python package with the dashboard takes 3 MB of this, and the library less than 2.
-MAX_BYTES = 5_500_000
+#: The Python package with the dashboard takes 4 MB of this, and the library less than 2.
+MAX_BYTES = 6_000_000
 LIBRARY = "swarmlet/_native.abi3.so"
 #: What each C library's wheels may ask to be loaded: the C library itself, in its parts, and its loader.
 GLIBC_LIBRARIES = re.compile(

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -16,6 +15,7 @@ from swarmlet.config.node_settings import Config
 from swarmlet.hardware.gather import cards
 from swarmlet.link.metadata_block import has_net_admin
 from swarmlet.report import logs
+from swarmlet.workloads.driver_protocol import GiveUpPorts
 from swarmlet.workloads.driver_protocol import Node as Owner
 from swarmlet.workloads.limits import Limits
 from swarmlet.workloads.supervisor import Settings, Supervisor
@@ -28,7 +28,7 @@ def supervisor(
     config: Config,
     node: Node,
     clock: Clock,
-    give_up_ports: Callable[[frozenset[int]], object] = lambda _: None,
+    give_up_ports: GiveUpPorts = lambda *_, **__: None,
 ) -> Supervisor:
     """Create the supervisor of ``node``; nothing runs before it is started."""
     memory = node.credentials.memory

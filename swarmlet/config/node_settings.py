@@ -179,7 +179,7 @@ SETTINGS: tuple[Setting, ...] = (
         "the TCP port of the local API: /health, /cluster/status, /metrics",
         "the local API listens on loopback only. If you set a port, it must be free."
         " By default the agent picks another free port when 8080 is in use, and logs its choice."
-        " The agent of `stratoswarm up` also moves to another port when a workload needs 8080",
+        " It also moves when a fleet, or a workload on the node of `stratoswarm up`, needs 8080",
         related="must differ from SWARM_METRICS_PORT",
         flag="--api-port",
     ),

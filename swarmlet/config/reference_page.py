@@ -104,6 +104,7 @@ The agent uses port 8080 for its local API, which can conflict with a workload:
 
 - **On the node that `stratoswarm up` starts**, the agent moves to another port if a workload publishes 8080
   or listens on it, unless you set the agent's port yourself. `swarmlet status` shows the new port.
+- **On a device of a fleet** that publishes 8080, the agent moves in the same way.
 - **On any other node**, the agent keeps 8080. If you publish `8080:80`, the port opens on the coordinator's
   machine as usual, but that node cannot [open it too](../concepts/ports.md#open-the-port-on-the-node-too). To
   free the port, set `SWARM_API_PORT` on the node.

@@ -128,10 +128,11 @@ class Route(_Row, frozen=True, tag="route"):
 
 
 class NodePort(_Row, frozen=True, tag="port"):
-    """A published port that the node opens for its own replicas of a workload."""
+    """A published port that the node opens for its replicas; no coordinator opens one that ``is_sole``."""
 
     workload_id: str
     port: Port
+    is_sole: bool = False
 
 
 class Neighbour(_Row, frozen=True, tag="neighbour"):
@@ -190,6 +191,7 @@ class NetworkReport(Message, frozen=True, tag="network-report"):
         unready: As ``ready`` for the others, where a route leads to them.
         subnet: The network from which its containers get connections by name.
         names: A value of :class:`Names`, if its containers there do not find other services by name.
+        closed: Why each sole port is not open, in words that are the same on every node.
     """
 
     workload_id: str
@@ -199,6 +201,7 @@ class NetworkReport(Message, frozen=True, tag="network-report"):
     unready: dict[str, tuple[int, ...]] = msgspec.field(default_factory=dict)
     subnet: str = ""
     names: str = ""
+    closed: dict[int, str] = msgspec.field(default_factory=dict)
 
 
 class ConnectWant(Message, frozen=True, tag="connect-want"):

@@ -60,6 +60,13 @@ class Node(msgspec.Struct):
     name: str
 
 
+class GiveUpPorts(Protocol):
+    """Frees ports that the agent holds and can do without."""
+
+    def __call__(self, needed: Collection[int], *, is_sole: bool = False) -> object:
+        """Free the ``needed`` ports; ``is_sole`` says that their workload has no other."""
+
+
 class Settings(NamedTuple):
     """Settings of a supervisor, which owns ``journal/`` and ``work/`` in ``data_dir``.
 
@@ -85,8 +92,7 @@ class Settings(NamedTuple):
     gpus: Callable[[], tuple[Card, ...]] = tuple
     #: Returns whether the owner lets containers begin as root.
     allows_root: Callable[[], bool] = lambda: False
-    #: Frees those of a replica's ports that the agent holds and can do without.
-    give_up_ports: Callable[[frozenset[int]], object] = lambda _ports: None
+    give_up_ports: GiveUpPorts = lambda *_, **__: None
     #: Whether the node opens published ports too, not only the proxy's; a coordinator beside it has them.
     opens_ports: bool = True
     #: The port at which other nodes may connect.

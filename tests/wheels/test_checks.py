@@ -150,9 +150,9 @@ def test_record_must_list_every_entry_and_no_other_each_as_it_is() -> None:
 
 
 def test_a_wheel_over_its_limit_names_its_largest_files() -> None:
-    said = answers(wheel(MadeUpWheel(), size=5_500_001))
-    assert re.match(r"5,500,001 bytes, at most 5,500,000 .*_native\.abi3\.so", said["size"])
-    assert "size" not in answers(wheel(MadeUpWheel(), size=5_500_000))
+    said = answers(wheel(MadeUpWheel(), size=6_000_001))
+    assert re.match(r"6,000,001 bytes, at most 6,000,000 .*_native\.abi3\.so", said["size"])
+    assert "size" not in answers(wheel(MadeUpWheel(), size=6_000_000))
 
 
 def test_another_name_than_the_projects_is_refused() -> None:

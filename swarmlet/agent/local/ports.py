@@ -1,4 +1,4 @@
-"""The agent's ports on loopback. The agent of ``stratoswarm up`` gives its default port up to a workload."""
+"""The agent's ports on loopback. The agent gives its default port up to a workload that has no other way."""
 
 from __future__ import annotations
 
@@ -31,7 +31,8 @@ class LocalPorts:
 
     def __init__(self, config: Config, chosen: Collection[str], warn: Callable[[str], None]) -> None:
         self._warn = warn
-        self._yields = "api_port" not in chosen and is_beside_coordinator(config.data_dir)
+        self._is_default = "api_port" not in chosen
+        self._yields = self._is_default and is_beside_coordinator(config.data_dir)
         self._moved = asyncio.Event()
         self._given_up: list[Bound] = []
         #: Why the local API has another port than the usual one, if it has.
@@ -53,9 +54,12 @@ class LocalPorts:
         """The port that this agent gives up when a workload needs it, if there is one."""
         return self.api.port if self._yields else None
 
-    def give_up(self, needed: Collection[int | None]) -> int:
-        """Move the local API to a free port if its own is ``needed`` and yields; return its port."""
-        if self._yields and self.api.port in needed:
+    def give_up(self, needed: Collection[int | None], *, is_sole: bool = False) -> int:
+        """Move the local API to a free port if its own is ``needed`` and yields; return its port.
+
+        On every node a default port yields to one that ``is_sole``, the only way to its workload.
+        """
+        if (self._yields or (is_sole and self._is_default)) and self.api.port in needed:
             former, self.api = self.api, bind_loopback(0, _API, insisted=True)
             former.stop_listening()  # the port is free at once; the event loop still watches its sockets
             self._given_up.append(former)

@@ -261,6 +261,7 @@ class NetworkState:
             _limited(report.unready),
             printable(report.subnet, len("255.255.255.255/32")),
             printable(report.names, net.MOST_TEXT),
+            {port: printable(report.closed[port], net.MOST_TEXT) for port in _ports(tuple(report.closed))},
         )
         self._changed.add(row.workload_id)
         if row.is_on_device:
@@ -506,7 +507,8 @@ class NetworkState:
                     and not (is_outdated and port.visitors)
                 ):
                     target = port.port if row.spec.kind.has_own_network else None
-                    yield net.NodePort(row.workload_id, replace(port, port=target, mdns="", host=None))
+                    opened = replace(port, port=target, mdns="", host=None)
+                    yield net.NodePort(row.workload_id, opened, is_sole=row.is_on_device)
 
     def _neighbour(self, node_uid: str, other: str) -> net.Neighbour | None:
         node = self._cluster.nodes.get(other)

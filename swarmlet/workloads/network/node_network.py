@@ -283,8 +283,8 @@ class NodeNetwork:
             self._follow_replicas(workload_id, of_device)
         apps.update(table.members[key].app for key in workloads & table.members.keys())
         ports = {key: self._list_node_ports(key) for key in workloads}
-        if numbers := frozenset(row.port.publish or 0 for rows in ports.values() for row in rows):
-            self._parts.settings.give_up_ports(numbers)
+        for row in (row for rows in ports.values() for row in rows):
+            self._parts.settings.give_up_ports({row.port.publish or 0}, is_sole=row.is_sole)
         self._node_ports.follow(ports)
         self._marked_apps, self._marked_workloads = set(), set()
         hello = net.NetworkHello() if self.forwarder.direct is None else self.forwarder.direct.hello()
@@ -376,7 +376,7 @@ class NodeNetwork:
     def _list_node_ports(self, workload_id: str) -> Collection[net.NodePort]:
         """Return the ports that this node opens for a workload; no coordinator opens those of the proxy."""
         may_open = self._parts.settings.opens_ports or workload_id in self.table.list_members(net.PROXY_APP)
-        return self.table.node_ports.get(workload_id, ()) if may_open else ()
+        return [row for row in self.table.node_ports.get(workload_id, ()) if may_open or row.is_sole]
 
     def _follow_app(self, app: str) -> None:
         """Open and shut the service addresses of an application."""
@@ -448,9 +448,10 @@ class NodeNetwork:
         if ready or unready:
             self._recalled.discard(workload_id)
         if workload_id not in self._recalled:  # else other nodes would shut its addresses
-            opened = self._node_ports.opened(workload_id)
+            opened, closed = self._node_ports.opened(workload_id), self._node_ports.closed(workload_id)
             self._put_news(
-                workload_id, net.NetworkReport(workload_id, ready, opened, said, unready, subnet, lack)
+                workload_id,
+                net.NetworkReport(workload_id, ready, opened, said, unready, subnet, lack, closed),
             )
 
     def _put_news(self, key: str, message: net.ToCoordinator | None) -> None:

@@ -10,7 +10,7 @@ import select
 import socket
 from collections.abc import Callable, Collection, Iterator, Mapping
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from swarmlet import _native
 from swarmlet.errors import SwarmletError
@@ -29,6 +29,13 @@ from swarmlet.workloads.network.forwarder import Forwarder
 _RETRY_S: Final = 5.0
 
 
+class _Closed(NamedTuple):
+    """Why a port is not open, and the program that has it."""
+
+    why: str
+    holder: str = ""
+
+
 class NodePorts:
     """The ports of this node; ``changed`` gets the id of a workload when one of its ports opens or fails."""
 
@@ -37,8 +44,8 @@ class NodePorts:
         self._spawn = spawn
         self._changed = changed
         self._servers: dict[str, dict[NodePort, asyncio.Task[None]]] = {}
-        #: Why each port that was tried is not open; empty if it is.
-        self._states: dict[NodePort, str] = {}
+        #: Why each port that was tried is not open; ``None`` if it is.
+        self._states: dict[NodePort, _Closed | None] = {}
 
     def follow(self, wanted: Mapping[str, Collection[NodePort]]) -> None:
         """Have these ports of some workloads, by their ids, and no others of theirs."""
@@ -55,15 +62,26 @@ class NodePorts:
 
     def opened(self, workload_id: str) -> tuple[int, ...]:
         """Return the open ports of a workload."""
-        rows = (row for row in self._servers.get(workload_id, ()) if self._states.get(row) == "")
-        return tuple(sorted({row.port.publish or 0 for row in rows}))
+        return tuple(
+            sorted({row.port.publish or 0 for row, closed in self._tried(workload_id) if not closed})
+        )
+
+    def closed(self, workload_id: str) -> dict[int, str]:
+        """Return why those ports of a workload are not open that are the only way to it."""
+        tried = self._tried(workload_id)
+        return {row.port.publish or 0: closed.why for row, closed in tried if closed and row.is_sole}
+
+    def _tried(self, workload_id: str) -> list[tuple[NodePort, _Closed | None]]:
+        rows = sorted(self._servers.get(workload_id, ()), key=lambda row: row.port.publish or 0)
+        return [(row, self._states[row]) for row in rows if row in self._states]
 
     def problems(self, workload_id: str) -> Iterator[str]:
         """Yield a sentence for each port of a workload that takes no connections."""
-        for row in sorted(self._servers.get(workload_id, ()), key=lambda row: row.port.publish or 0):
-            if why := self._states.get(row):
-                yield f"port {row.port.publish} is {why}; the same port on the coordinator is not affected"
-            elif why is not None and self._forwarder.is_full(row.port.publish or 0):
+        for row, closed in self._tried(workload_id):
+            if closed:
+                other_way = "" if row.is_sole else "; the same port on the coordinator is not affected"
+                yield f"port {row.port.publish} is {closed.why}{closed.holder}{other_way}"
+            elif self._forwarder.is_full(row.port.publish or 0):
                 yield (
                     f"port {row.port.publish} has reached its connection limit on this node,"
                     " and refuses new connections"
@@ -74,7 +92,7 @@ class NodePorts:
         while True:
             try:
                 with open_port(ANY_IPV4, number, port.address or "", is_udp=port.is_udp) as server:
-                    self._note(row, "")
+                    self._note(row, None)
                     if port.is_udp:
                         await self._pass_datagrams(server, row)
                     with mark(server.getsockname()[0], number, Use.NODE_PORT):
@@ -86,8 +104,8 @@ class NodePorts:
                 self._note(row, await asyncio.to_thread(_why_closed, row, failure))
                 await asyncio.sleep(pause_s)
 
-    def _note(self, row: NodePort, why: str) -> None:
-        self._states[row] = why
+    def _note(self, row: NodePort, closed: _Closed | None) -> None:
+        self._states[row] = closed
         self._changed(row.workload_id)
 
     async def _pass_datagrams(self, server: socket.socket, row: NodePort) -> None:
@@ -121,13 +139,15 @@ def _gate_of(row: NodePort) -> Gate:
     return Gate(choose_port_clients(row.port, is_guarded=True, runs_here=True))
 
 
-def _why_closed(row: NodePort, failure: OSError) -> str:
+def _why_closed(row: NodePort, failure: OSError) -> _Closed:
     if failure.errno == errno.EADDRINUSE:
-        return "in use" + holder_of(row.port.publish or 0, row.port.address or "::", udp=row.port.is_udp)
+        return _Closed(
+            "in use", holder_of(row.port.publish or 0, row.port.address or "::", udp=row.port.is_udp)
+        )
     if failure.errno == errno.EACCES:
         setting = f"net.ipv4.ip_unprivileged_port_start={row.port.publish}"
-        return (
+        return _Closed(
             "not allowed for the agent's user;"
             f" to allow it, run  sysctl {setting}  or  swarmlet join --at-boot  as root"
         )
-    return f"closed ({os.strerror(failure.errno or errno.EIO).lower()})"
+    return _Closed(f"closed ({os.strerror(failure.errno or errno.EIO).lower()})")

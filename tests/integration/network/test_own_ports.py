@@ -96,6 +96,45 @@ def test_a_compose_file_with_8080_answers_there_after_a_plain_up(world: World) -
         assert up.stop() == 0
 
 
+@pytest.mark.docker
+@pytest.mark.parametrize("is_joined", [False, True])
+def test_a_fleet_gets_8080_on_its_device_and_is_unhealthy_while_another_program_has_a_port(
+    world: World, is_joined: bool
+) -> None:
+    own.lacking("dockerd")
+    with own.cell() as cell, cell.new_socket(socket.SOCK_STREAM) as other_program:
+        other_program.bind(("127.0.0.1", 9090))
+        other_program.listen()
+        engine = own.dockerd(cell, bridges=True)
+        site = {"image": own.with_shell(cell, engine), "ports": ["8080:80", "9090:80"]}
+        site |= {"command": "sh -c 'echo open >/tmp/index.html; httpd -f -p 80 -h /tmp'"}
+        fleet = {"where": "name==shop", "update": {"healthy_for": "0s"}}
+        file = world.directory / "compose.json"
+        file.write_text(json.dumps({"name": "till", "x-fleet": fleet, "services": {"web": site}}))
+        settings = {"SWARM_DOCKER_HOST": f"unix://{engine}", "SWARM_NODE_NAME": "shop"}
+        words = [*TODAY.stratoswarm, "up", "--data-dir", str(world.cluster_dir), *["--no-node"] * is_joined]
+        up = world.start(cell.in_network(words), "up.log", **settings)
+        eventually(lambda: "the cluster is up" in up.output, "the cluster")
+        if is_joined:
+            token = world.token("--allow", "docker")
+            words = [*TODAY.swarmlet, "join", "--token", token, "--data-dir", str(world.directory / "shop")]
+            world.start(cell.in_network(words), "shop.log", **settings)
+
+        def get_status() -> str:
+            return world.stratoswarm("update", "status", "till").stdout
+
+        eventually(lambda: "ready" in world.stratoswarm("nodes", "ls").stdout, "the device")
+        assert world.stratoswarm("deploy", str(file), "--detach").returncode == 0
+        eventually(lambda: re.search("unhealthy.*web: port 9090 is in use", get_status()), "the closed port")
+        with cell.new_socket(socket.SOCK_STREAM) as browser:
+            browser.settimeout(20)
+            browser.connect(("127.0.0.1", 8080))
+            browser.sendall(b"GET / HTTP/1.0\r\n\r\n")
+            assert b"".join(iter(lambda: browser.recv(4096), b"")).endswith(b"\r\nopen\n")
+        other_program.close()
+        eventually(lambda: "unhealthy" not in get_status(), "the open port")
+
+
 def test_the_agent_of_up_gives_8080_to_a_process_that_insists_on_it(home: Home) -> None:
     home.up()
     home.stratoswarm_ok("run", "--name", "web", "--mode", "service", "--port", "8080", "--", *COMMAND)

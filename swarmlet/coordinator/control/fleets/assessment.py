@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from functools import cached_property, lru_cache
 from typing import Final, NamedTuple, TypeVar
 
@@ -47,10 +46,6 @@ _Item = TypeVar("_Item")
 def _share(items: frozenset[_Item]) -> frozenset[_Item]:
     """Return one object for all equal sets: thousands of devices have the same few."""
     return items
-
-
-#: The parts of a node's report about a port that differ between devices, or do not hold for a fleet.
-_OF_ONE_NODE: Final = re.compile(r" \(process \d+\)|process \d+; |; the same port on the coordinator.*")
 
 
 class Assessment(NamedTuple):
@@ -229,9 +224,9 @@ class Assessor:
         """Return why the device cannot open a published port, which is the only way to its service."""
         for row in (row for row in self._view.listed.values() if row.spec.ports and not row.stopping):
             report = self._context.services.network.reports_of(row.workload_id).get(self._view.node.node_uid)
-            published = {port.publish for port in row.spec.ports if port.publish}
-            if report and report.problems and not published.issubset(report.opened):
-                return f"{row.spec.own_name}: {_OF_ONE_NODE.sub('', report.problems[0])}"
+            if report and report.closed:
+                port, why = min(report.closed.items())
+                return f"{row.spec.own_name}: port {port} is {why}"
         return ""
 
     @cached_property
