@@ -116,7 +116,7 @@ def test_a_fleet_gets_8080_on_its_device_and_is_unhealthy_while_another_program_
         up = world.start(cell.in_network(words), "up.log", **settings)
         eventually(lambda: "the cluster is up" in up.output, "the cluster")
         if is_joined:
-            token = world.token("--allow", "docker")
+            token = world.token("--allow", "docker,ports")
             words = [*TODAY.swarmlet, "join", "--token", token, "--data-dir", str(world.directory / "shop")]
             world.start(cell.in_network(words), "shop.log", **settings)
 
