@@ -30,7 +30,8 @@ _FEW, _MANY, _MOST = 10, 1_000, 10_000
 #: Heartbeats confirm a device, and are rare enough here to cost next to nothing.
 _HEARTBEAT_MS, _LEASE_MS = 2_000, 120_000
 _EVENTS = 100
-_DEADLINE_S = 500.0
+#: A rollout to 10,000 devices takes the coordinator about five minutes of processor time.
+_DEADLINE_S = 800.0
 
 
 class _Costs(NamedTuple):

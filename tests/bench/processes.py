@@ -47,12 +47,13 @@ def thread_seconds(pid: int, name: str) -> float:
     return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads) / 1e9
 
 
-def wanted_seconds(pid: int) -> float:
-    """Return for how long the threads of a process ran or waited for a processor so far.
+def wanted_seconds(pid: int, but: str) -> float:
+    """Return for how long the threads of a process, ``but`` those of one name, ran or waited for a processor.
 
     Where others have the processors, one that has much to do is told from an idle one by this alone.
     """
-    spans = (stat.read_text().split() for stat in Path(f"/proc/{pid}/task").glob("*/schedstat"))
+    names = (comm for comm in Path(f"/proc/{pid}/task").glob("*/comm") if comm.read_text() != f"{but}\n")
+    spans = (comm.with_name("schedstat").read_text().split() for comm in names)
     return sum(int(ran) + int(waited) for ran, waited, _ in spans) / 1e9
 
 

@@ -30,6 +30,8 @@ _GLANCE_S = 0.2
 #: The share of a glance that a coordinator with nothing to do may want a processor.
 _QUIET = 0.1
 _SETTLE_S = 60.0
+#: The thread that answers heartbeats.
+_NATIVE = "swarmlet-io"
 
 
 def figures(plan: Plan) -> Iterator[Figure]:
@@ -84,15 +86,15 @@ class Bench:
 
     def used(self) -> float:
         """Return the coordinator's processor seconds without its native thread, which answers heartbeats."""
-        return processes.cpu_seconds(self._pid) - processes.thread_seconds(self._pid, "swarmlet-io")
+        return processes.cpu_seconds(self._pid) - processes.thread_seconds(self._pid, _NATIVE)
 
     def settle(self) -> None:
         """Wait until the coordinator has nothing to do."""
         until = time.perf_counter() + _SETTLE_S
         while time.perf_counter() < until:
-            before = processes.wanted_seconds(self._pid)
+            before = processes.wanted_seconds(self._pid, _NATIVE)
             self.crowd.hold(_GLANCE_S)
-            if processes.wanted_seconds(self._pid) - before < _QUIET * _GLANCE_S:
+            if processes.wanted_seconds(self._pid, _NATIVE) - before < _QUIET * _GLANCE_S:
                 return
         raise RuntimeError(f"the coordinator is still busy after {_SETTLE_S:g} s")
 
