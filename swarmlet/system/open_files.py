@@ -34,3 +34,9 @@ def most_connections(memory_gb: float | None = None) -> int:
     files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     memory = int(memory_gb * 1e9) if memory_gb else os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     return max(_LEAST, min((files - _RESERVED) * 3 // 4, memory // _BYTES_EACH))
+
+
+def most_downloads() -> int:
+    """Return for how many nodes at a time its open files suffice to send images; each takes about four."""
+    files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return max(32, files // 16)

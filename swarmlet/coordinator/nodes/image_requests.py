@@ -103,18 +103,21 @@ async def _request(
             last = await _last_report(node_stream, progress)
     except SwarmletError as failure:
         return FetchedImage(failure=failure, may_pass=True)
-    except (TimeoutError, ValueError) as fault:
-        detail = (
-            "the node does not respond"
-            if isinstance(fault, TimeoutError)
-            else "the node sent an invalid response"
-        )
-        away = error(Code.NODE_UNREACHABLE, node=members.streams.name_of(node_uid), detail=detail)
+    except (OSError, ValueError) as fault:
+        away = error(Code.NODE_UNREACHABLE, node=members.streams.name_of(node_uid), detail=_explain(fault))
         return FetchedImage(failure=away, may_pass=True)
     if isinstance(last, NotFetched):
         return FetchedImage(failure=retold(last.code, last.fields), may_pass=last.may_pass)
     digests = tuple(filter(is_digest, last.digests))
     return FetchedImage(last.identity, digests, last.platform, volumes=last.volumes)
+
+
+def _explain(fault: OSError | ValueError) -> str:
+    if isinstance(fault, TimeoutError):
+        return "the node does not respond"
+    if isinstance(fault, OSError):
+        return f"the coordinator cannot ask it: {fault.strerror}".lower()
+    return "the node sent an invalid response"
 
 
 async def _last_report(node_stream: NodeStream, progress: Callable[[Fetching], None]) -> Fetched | NotFetched:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import errno
 import logging
 import os
 from collections import Counter
@@ -156,6 +157,10 @@ class Streams:
             file = self._content.open(want.digest, want.offset)
         except FileNotFoundError:
             return peer.send(ContentNone(want.digest[:64], "the file was never uploaded, or was removed"))
+        except OSError as failure:
+            if failure.errno in {errno.EMFILE, errno.ENFILE}:
+                return False
+            return peer.send(ContentNone(want.digest[:64], f"the file cannot be read: {failure.strerror}"))
         has_begun = False
         try:
             async with self.open_stream(

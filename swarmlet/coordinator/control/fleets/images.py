@@ -23,6 +23,7 @@ from swarmlet.coordinator.state.devices import DeviceView
 from swarmlet.model.records import InstanceId
 from swarmlet.model.steps import all_images
 from swarmlet.model.workload import WorkloadSpec, for_node, image_of
+from swarmlet.system.open_files import most_downloads
 
 #: Seconds for which a device counts as having its images while it waits; its owner may remove them.
 _FRESH_S: Final = 900.0
@@ -58,6 +59,7 @@ class DeviceImages:
     def __init__(self, services: Services, tasks: asyncio.TaskGroup) -> None:
         self._services, self._tasks = services, tasks
         self._errands: dict[InstanceId, Errand] = {}
+        self._turns = asyncio.Semaphore(most_downloads())
 
     def find(self, view: DeviceView, order: Order, *, needs_fresh: bool) -> Errand | None:
         """Return the errand for an order, unless it has to be begun."""
@@ -112,7 +114,9 @@ class DeviceImages:
         while True:
             image = FetchedImage()
             for key, spec in wanted:
-                if (image := await fetch_version(services.cluster, fetch, key, spec)).failure:
+                async with self._turns:
+                    image = await fetch_version(services.cluster, fetch, key, spec)
+                if image.failure:
                     errand.failure = f"{spec.own_name}: {image.failure.what}"
                     break
             else:
