@@ -42,6 +42,40 @@ class Xxh128:
     def hexdigest(self) -> str:
         """Return the hash as 32 small hexadecimal digits."""
 
+# ---------------------------------------------------------------- deltas (native/core/delta.rs)
+
+#: The most bytes that one block of a delta yields, and that it has itself.
+DELTA_BLOCK: Final = 1048576
+DELTA_MOST_BYTES: Final = 3145728
+
+@final
+class DeltaEncoder:
+    """Describes new bytes by those of an old file; needs at most 64 MiB. Releases the GIL."""
+
+    def __new__(cls, old: int) -> Self:
+        """Index the file with a descriptor, which has no name and no longer changes.
+
+        Raises:
+            OSError: The file is empty, or too large for this processor.
+        """
+
+    def encode(self, new: bytes, /) -> bytes:
+        """Return the block that yields at most ``DELTA_BLOCK`` new bytes."""
+
+@final
+class DeltaDecoder:
+    """Rebuilds new bytes from old ones. Releases the GIL."""
+
+    def __new__(cls, old: Sequence[int]) -> Self:
+        """Keep copies of the descriptors of files, which in this order have the old bytes."""
+
+    def decode(self, block: bytes, /) -> bytes:
+        """Return the bytes that a block yields.
+
+        Raises:
+            NativeError: ``delta-damaged``.
+        """
+
 # ---------------------------------------------------------------- keys (native/host/keys.rs)
 
 @final

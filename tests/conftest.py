@@ -41,6 +41,7 @@ def _isolate() -> None:
     for name in [name for name in os.environ if name.startswith(("SWARM_", "STRATOSWARM_"))]:
         del os.environ[name]
     os.environ["SWARM_CLOUD"] = "off"  # a machine that runs the tests may be in a cloud itself
+    os.environ["STRATOSWARM_FETCH_IMAGES"] = "false"  # a made-up name would be looked for on Docker Hub
     # Programs inherit the signals that  nohup  or  &  ignores. They do not inherit a handler.
     for number in (signal.SIGHUP, signal.SIGINT, signal.SIGQUIT):
         if signal.getsignal(number) == signal.SIG_IGN:

@@ -3,6 +3,7 @@
 use swarmlet_core::claims::Claims;
 use swarmlet_core::client_hello::{self, Client};
 use swarmlet_core::datagrams::{MOST, Reader, write};
+use swarmlet_core::delta;
 use swarmlet_core::frame::{Decoder, FrameError, HEADER, MAX_PAYLOAD, encode};
 use swarmlet_core::heartbeat_frames::{Heartbeat, HeartbeatAck, Lease, Reading};
 use swarmlet_core::msgpack::{self, MsgpackError};
@@ -82,6 +83,19 @@ pub fn hello(data: &[u8]) {
     let (whole, half) = (sort(data), sort(&data[..data.len() / 2]));
     assert!(whole != Client::Unknown || data.len() < client_hello::MOST_BYTES);
     assert!(half == Client::Unknown || half == whole);
+}
+
+/// No block yields more than its limit, and a block of any new bytes yields exactly those.
+pub fn delta(data: &[u8]) {
+    let (old, new) = data.split_at(data.len() / 2);
+    let mut read = |offset: u64, buffer: &mut [u8]| {
+        let from = old.get(usize::try_from(offset).ok()?..)?;
+        buffer.copy_from_slice(from.get(..buffer.len())?);
+        Some(())
+    };
+    assert!(delta::decode(data, &mut read).is_none_or(|yielded| yielded.len() <= delta::BLOCK));
+    let block = delta::encode(&delta::Index::new(old), old, new);
+    assert_eq!(delta::decode(&block, &mut read).as_deref(), Some(new));
 }
 
 /// A control message ends where it ends: cut short it is none, and nothing may follow it.

@@ -18,11 +18,12 @@ pub mod members;
 pub type Target = fn(&[u8]);
 
 /// All targets, by the name of their program and their corpus.
-pub const TARGETS: [(&str, Target); 13] = [
+pub const TARGETS: [(&str, Target); 14] = [
     ("certificate", formats::certificate),
     ("claims", formats::claims),
     ("control", formats::control),
     ("datagrams", formats::datagrams),
+    ("delta", formats::delta),
     ("fixed", formats::fixed),
     ("frames", formats::frames),
     ("hello", formats::hello),

@@ -5,6 +5,7 @@
 #![forbid(unsafe_code)]
 
 mod datagrams;
+mod delta;
 mod digest;
 mod engine;
 mod error;
@@ -25,6 +26,7 @@ use pyo3::prelude::*;
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     error::register(module)?;
     digest::register(module)?;
+    delta::register(module)?;
     keys::register(module)?;
     identity::register(module)?;
     tokens::register(module)?;

@@ -32,6 +32,7 @@ class ClusterConfig(msgspec.Struct, frozen=True, kw_only=True):
     log_level: str = "info"
     log_format: str = "auto"
     max_logs_mb: int = 1000
+    fetch_images: bool = True
     agents_dir: str | None = None
     updates: bool = True
     update_keys: tuple[str, ...] = ()
@@ -184,6 +185,13 @@ SETTINGS: tuple[Setting, ...] = (
         "the coordinator stores the logs of workloads that set logs: {keep: 7d}, compressed to about a"
         " tenth. At the limit it deletes the oldest logs first",
         related="the logs are in STRATOSWARM_DATA_DIR, and not in backups",
+    ),
+    Setting(
+        "fetch_images", parse.truth(), "true",
+        "whether the coordinator fetches the images of registries for fleets and low-data nodes",
+        "it then sends those nodes deltas, and they need no registry. With false, each node pulls whole"
+        " layers from the registry",
+        related="the images are in STRATOSWARM_DATA_DIR, and not in backups",
     ),
     Setting(
         "agents_dir", parse.path("directory"), None,

@@ -47,6 +47,11 @@ class Content:
         #: Syncs the received parts during an upload, so that the sync at its end is short.
         self._syncing = ThreadPoolExecutor(1, thread_name_prefix="sync")
 
+    @property
+    def directory(self) -> Path:
+        """The folder of the files."""
+        return self._directory
+
     def progress_of(self, digest: str) -> tuple[int, bool]:
         """Return how many bytes of a file are stored, and whether the file is complete.
 
@@ -57,6 +62,10 @@ class Content:
                 os.utime(self._directory / name)
                 return (self._directory / name).stat().st_size, is_complete
         return 0, False
+
+    def has(self, digest: str) -> bool:
+        """Return whether a file is complete, and renew its age; ``digest`` may be any text."""
+        return is_digest(digest) and self.progress_of(digest)[1]
 
     def is_well(self, digest: str) -> bool:
         """Return whether a file matches its digest; delete it otherwise, so that it is uploaded again."""
@@ -78,12 +87,20 @@ class Content:
                 return present  # a repeated part, or a gap before it: the caller continues from here
             return self._add(digest, offset, size, pieces)
 
+    def add_whole(self, digest: str, size: int, pieces: Iterable[_Piece]) -> None:
+        """Store a file from its start, in place of any part of it; raises as :meth:`add`."""
+        with self._adding:
+            if not self.progress_of(digest)[1]:
+                (self._directory / f"{digest}{_PART}").unlink(missing_ok=True)
+                self._growing.pop(digest, None)
+                self._add(digest, 0, size, pieces)
+
     def _add(self, digest: str, offset: int, size: int, pieces: Iterable[_Piece]) -> int:
         part = self._directory / f"{digest}{_PART}"
         growing = self._growing.pop(digest, None) or Growing()
         try:
             self._directory.mkdir(mode=0o700, exist_ok=True)
-            self._check_room(size - offset)
+            self.check_room(size - offset)
             with part.open("ab") as file:
                 with part.open("rb") as earlier:  # parts that another coordinator wrote
                     actual = growing.follow(earlier)
@@ -108,7 +125,8 @@ class Content:
         part.rename(self._directory / digest)
         return size
 
-    def _check_room(self, size: int) -> None:
+    def check_room(self, size: int) -> None:
+        """Raise the error of a full disk if ``size`` more bytes would leave too few for the database."""
         filesystem = os.statvfs(self._directory)
         if filesystem.f_bavail * filesystem.f_frsize < size + _RESERVED_BYTES:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))

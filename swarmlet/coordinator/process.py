@@ -75,6 +75,7 @@ def run_coordinator(loaded: Loaded[ClusterConfig], *, accept_clock: bool = False
         accept_clock=accept_clock,
         announce=config.announce,
         gossip_ms=config.gossip_ms,
+        fetches_images=config.fetch_images,
         logs_bytes=config.max_logs_mb * 1_000_000,
         api=None if config.api is None else _api_at(config, parse_address(config.api)),
         api_switch=ApiSwitch(directory, partial(_api_at, config), loaded.chosen("api")),

@@ -22,6 +22,7 @@ from swarmlet.coordinator.downloads.server import Downloads
 from swarmlet.coordinator.host.listeners import Flood, Listening, ListenOptions
 from swarmlet.coordinator.host.local_agent import LocalAgent
 from swarmlet.coordinator.host.timekeeper import Timekeeper
+from swarmlet.coordinator.image_supply.offers import OfferParts, Offers
 from swarmlet.coordinator.joining.enrollment import Enrollment
 from swarmlet.coordinator.joining.minter import Minter
 from swarmlet.coordinator.joining.pairing import PairingService
@@ -90,6 +91,7 @@ class CoordinatorConfig(NamedTuple):
     announce: bool = False
     gossip_ms: int | None = None
     logs_bytes: int = 1_000_000_000
+    fetches_images: bool = False
     api: ApiWish | None = None
     api_switch: ApiSwitch | None = None
     local_logins: bool = False
@@ -211,7 +213,11 @@ class Wiring:
         if group is not None:
             self.publishing.relays = group.ear.list_hosts
         self.relay = ServiceRelay(cluster, self.members.network, self.publishing)
+        listing = config.directory / coordinator_paths.MIRRORED
+        parts = OfferParts(cluster, store, keys.data, self.members.streams, self.content, listing, tasks)
+        self.offers = Offers(parts, fetches=config.fetches_images)
         handlers = {
+            **self.offers.handlers,
             ConnectWant: self.relay.connect,
             **self.members.handlers,
             **hub.handlers,

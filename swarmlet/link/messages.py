@@ -305,7 +305,8 @@ class Welcome(Message, frozen=True, tag="welcome"):
     """The coordinator accepted the member's :class:`Hello`; heartbeats may start, desired state follows.
 
     ``network`` is always true: without it an agent of 0.4.0 would close its service names and ports.
-    ``nodes`` is the size of the cluster, by which a node paces its reconnects.
+    ``nodes`` is the size of the cluster, by which a node paces its reconnects. With ``offers`` the
+    coordinator answers ``image-want``.
     """
 
     name: str
@@ -313,6 +314,7 @@ class Welcome(Message, frozen=True, tag="welcome"):
     time_ms: int
     network: bool = False
     nodes: int = 0
+    offers: bool = False
 
 
 class Desired(Message, frozen=True, tag="desired"):
@@ -452,6 +454,8 @@ AnyMessage = (
     | stream_messages.StreamClose
     | stream_messages.ContentWant
     | stream_messages.ContentNone
+    | stream_messages.ImageWant
+    | stream_messages.ImageOffer
     | stream_messages.SecretWant
     | stream_messages.SecretSent
     | network_messages.ToNode

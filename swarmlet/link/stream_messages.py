@@ -66,6 +66,67 @@ class ContentWant(Message, frozen=True, tag="content-want"):
     attempt: int = 0
 
 
+class ImageWant(Message, frozen=True, tag="image-want"):
+    """Node to coordinator: say how an image gets here with the fewest bytes; :class:`ImageOffer` answers.
+
+    Attributes:
+        number: Differs for each request of an agent.
+        image: The name of the image.
+        pushed: The digest of its manifest, if it is an image of the cluster.
+        held: The digests of the versions that the node has, newest first.
+    """
+
+    number: int
+    image: str
+    pushed: str = ""
+    held: tuple[str, ...] = ()
+
+
+class Layer(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """A layer of an image: the SHA-256 and the size of its plain archive, and the size of the packed one."""
+
+    digest: str
+    size: int
+    packed: int
+
+
+class Delta(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """A layer, and the digest and size of the file that rebuilds it from old layers."""
+
+    layer: Layer
+    digest: str
+    size: int
+
+
+class Offer(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """How an image gets to a node. Without a ``manifest``, the coordinator does not send a registry's image.
+
+    Attributes:
+        manifest: The digest of the image's manifest for the node's processor.
+        size: The bytes of that.
+        origin: The digest by which its registry gives the image.
+        old: The digest of the version with the old layers.
+        old_layers: Those, in the order in which the deltas count their bytes.
+        deltas: For the layers that need not be sent whole.
+        why: What has kept the coordinator from making an offer, or deltas.
+    """
+
+    manifest: str = ""
+    size: int = 0
+    origin: str = ""
+    old: str = ""
+    old_layers: tuple[Layer, ...] = ()
+    deltas: tuple[Delta, ...] = ()
+    why: str = ""
+
+
+class ImageOffer(Message, frozen=True, tag="image-offer"):
+    """Coordinator to node: the answer to a request. Without an ``offer`` it is still at work: ask again."""
+
+    number: int
+    offer: Offer | None = None
+
+
 class SecretWant(Message, frozen=True, tag="secret-want"):
     """Node to coordinator: send this version of a secret, sealed for ``key`` (X25519)."""
 

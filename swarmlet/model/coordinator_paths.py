@@ -17,6 +17,8 @@ NODE = "node"
 #: The control socket, in the data directory of an agent (``report/local.py``).
 AGENT_SOCKET = "agent.sock"
 CONTENT = "content"
+#: The list of the images in there that came from registries.
+MIRRORED = "mirrored-images.json"
 #: The updates of the program itself, in the data directory of a coordinator or a node.
 PROGRAMS = "programs"
 #: The kept output of workloads, in the coordinator's data directory.

@@ -113,13 +113,36 @@ class Arriving(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     total: int = 0
 
 
+class Download(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """Nodes that each receive the same bytes of images for a deployment.
+
+    Attributes:
+        nodes: Their names.
+        size: The bytes for each of them.
+        whole: What those would be without deltas.
+        space: About the disk space that the new layers take.
+        lacking: The nodes that have less.
+    """
+
+    nodes: tuple[str, ...]
+    size: int
+    whole: int
+    space: int
+    lacking: tuple[str, ...] = ()
+
+
 class FetchLine(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """One line of ``POST /v1/deployments/images``; the last one has ``found``.
 
-    ``missing`` has the workloads that will wait for their images, because no registry answers.
+    ``missing`` has the workloads that will wait for their images, because no registry answers. One line
+    has the ``downloads`` of a fleet's devices and of low-data nodes, without the images in ``unpriced``.
+    Until then, lines say what the coordinator is ``doing`` to find that out.
     """
 
     arriving: tuple[Arriving, ...] = ()
     warnings: tuple[WarningText, ...] = ()
     found: tuple[Finding, ...] | None = None
     missing: tuple[str, ...] = ()
+    doing: str = ""
+    downloads: tuple[Download, ...] = ()
+    unpriced: dict[str, str] = {}

@@ -3,17 +3,31 @@
 The classic store and Podman identify an image by its configuration, and keep the digests that it was pulled
 by. Docker's containerd store identifies it by the digest of its index, which covers all processors, and makes
 ``RepoDigests`` up from its present names: an image that lost its tag has none, one that was built here has.
+
+No engine can be told the digest of an image that came through the coordinator, so that gets it as a tag.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
 from swarmlet.model.digest import sha256_hex
-from swarmlet.model.oci import digests_of
+from swarmlet.model.oci import digests_of, short_name, untagged
+
+_ALIAS: Final = ":swarmlet.sha256-"
+
+
+def make_alias(name: str, digest: str) -> str:
+    """Return the tag that stands for a digest in the repository of an image."""
+    return f"{untagged(name)}{_ALIAS}{digest}"
+
+
+def is_alias(tag: str) -> bool:
+    """Return whether a name of an image stands for a digest."""
+    return _ALIAS in tag
 
 
 def is_containerd(info: Mapping[str, Any]) -> bool:
@@ -54,6 +68,12 @@ def was_pulled(inspected: Mapping[str, Any]) -> bool | None:
 
 def registry_digests(inspected: Mapping[str, Any], name: str, *, containerd: bool) -> tuple[str, ...]:
     """Return the digests by which the registry of ``name`` may give an image that had this name, hex."""
+    tags = (tag.partition(_ALIAS) for tag in inspected.get("RepoTags") or ())
+    aliased = tuple(last for own, _, last in tags if last and short_name(own) == short_name(untagged(name)))
     if not containerd:
-        return digests_of(inspected.get("RepoDigests") or (), name)
-    return () if was_pulled(inspected) is False else (str(inspected["Id"]).removeprefix("sha256:"),)
+        return tuple(dict.fromkeys((*digests_of(inspected.get("RepoDigests") or (), name), *aliased)))
+    return (
+        aliased
+        if aliased or was_pulled(inspected) is False
+        else (str(inspected["Id"]).removeprefix("sha256:"),)
+    )

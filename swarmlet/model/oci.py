@@ -6,6 +6,7 @@ several platforms.
 
 from __future__ import annotations
 
+import itertools
 import re
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
@@ -20,8 +21,10 @@ MANIFEST: Final = "application/vnd.docker.distribution.manifest.v2+json"
 INDEX: Final = "application/vnd.docker.distribution.manifest.list.v2+json"
 CONFIG: Final = "application/vnd.docker.container.image.v1+json"
 LAYER: Final = "application/vnd.docker.image.rootfs.diff.tar.gzip"
+PLAIN_LAYER: Final = "application/vnd.docker.image.rootfs.diff.tar"
 #: The only format that allows layers packed with zstd.
 OCI_MANIFEST: Final = "application/vnd.oci.image.manifest.v1+json"
+OCI_INDEX: Final = "application/vnd.oci.image.index.v1+json"
 OCI_CONFIG: Final = "application/vnd.oci.image.config.v1+json"
 OCI_LAYER: Final = "application/vnd.oci.image.layer.v1.tar"
 
@@ -97,6 +100,33 @@ def read_platform(config: bytes) -> Platform:
         ValueError: The file is no configuration.
     """
     return decoding.from_json(config, Platform)
+
+
+class _Layers(msgspec.Struct, frozen=True):
+    diff_ids: tuple[str, ...]
+
+
+class _Config(msgspec.Struct, frozen=True):
+    rootfs: _Layers
+
+
+def read_plain_digests(config: bytes, manifest: Manifest) -> tuple[str, ...]:
+    """Return the SHA-256 of the plain archive of each layer of a manifest, by the image's configuration.
+
+    Raises:
+        ValueError: The file is no configuration for that manifest.
+    """
+    digests = tuple(
+        one.removeprefix("sha256:") for one in decoding.from_json(config, _Config).rootfs.diff_ids
+    )
+    if len(digests) != len(manifest.layers) or not all(map(is_digest, digests)):
+        raise ValueError("the configuration does not list the layers of the manifest")
+    return digests
+
+
+def count_shared(one: Iterable[str], other: Iterable[str]) -> int:
+    """Return how many of their lowest layers two images share; engines reuse no layer above those."""
+    return sum(1 for _ in itertools.takewhile(lambda pair: pair[0] == pair[1], zip(one, other, strict=False)))
 
 
 #: Platforms that the processors of nodes run. Processors without a row are not judged.

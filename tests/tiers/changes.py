@@ -60,6 +60,7 @@ SOURCES = {
     "swarmlet/coordinator/downloads": "joining",
     "swarmlet/coordinator/feasibility": "deploy",
     "swarmlet/coordinator/http": "dashboard commands",
+    "swarmlet/coordinator/image_supply": "containers",
     "swarmlet/coordinator/joining": "joining",
     "swarmlet/coordinator/kube": "kube",
     "swarmlet/coordinator/mesh": "node",

@@ -32,7 +32,7 @@ RESULTS = ROOT / "build/test-results.jsonl"
 ON_OLD_ENGINES = (
     *(
         f"{AREAS['containers']}/test_{name}.py"
-        for name in ("docker_workloads", "own_engines", "fetching", "pauses", "pulls")
+        for name in ("deltas", "docker_workloads", "own_engines", "fetching", "pauses", "pulls")
     ),
     f"{AREAS['compose']}/test_adopting.py",
     (

@@ -10,6 +10,7 @@ pub mod claims;
 pub mod client_hello;
 mod crc32;
 pub mod datagrams;
+pub mod delta;
 pub mod deny;
 mod escapes;
 pub mod frame;

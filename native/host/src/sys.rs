@@ -8,6 +8,7 @@
 mod capabilities;
 mod datagrams;
 mod files;
+mod mapping;
 mod replies;
 mod tcp;
 
@@ -21,6 +22,7 @@ use std::path::Path;
 pub(crate) use capabilities::{drop_capabilities, hold_low_ports, keep_only_low_ports};
 pub use datagrams::{BATCH, Datagram, receive_datagrams, send_datagrams};
 pub(crate) use files::{give, has_attribute, is_in_memory, lock, unlock};
+pub use mapping::Mapping;
 pub use replies::{Sender, receive_from, reply, send_from};
 pub use tcp::{Delivery, delivery};
 

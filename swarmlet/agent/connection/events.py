@@ -12,6 +12,8 @@ from swarmlet.link.network_messages import ToNode
 from swarmlet.link.stream_messages import (
     ContentNone,
     ContentWant,
+    ImageOffer,
+    ImageWant,
     LogsOpen,
     SecretSent,
     SecretWant,
@@ -52,7 +54,7 @@ class Observations(msgspec.Struct, frozen=True):
     """Observations that the coordinator has not acknowledged, oldest first, and files to request."""
 
     unacknowledged: tuple[Observation, ...]
-    wants: tuple[ContentWant | SecretWant, ...] = ()
+    wants: tuple[ContentWant | ImageWant | SecretWant, ...] = ()
 
 
 class RenewalDue(msgspec.Struct, frozen=True):
@@ -238,9 +240,9 @@ class CloseStream(msgspec.Struct, frozen=True):
 
 
 class Answered(msgspec.Struct, frozen=True):
-    """Pass on the coordinator's answer: a secret, or that it has no such secret or file."""
+    """Pass on the coordinator's answer: a secret, an offer, or that it has no such secret or file."""
 
-    message: ContentNone | SecretSent
+    message: ContentNone | ImageOffer | SecretSent
 
 
 class MeshTold(msgspec.Struct, frozen=True):

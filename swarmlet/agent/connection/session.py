@@ -56,6 +56,8 @@ from swarmlet.link.shared_events import IllegalEventError
 from swarmlet.link.stream_messages import (
     ContentNone,
     ContentWant,
+    ImageOffer,
+    ImageWant,
     LogsOpen,
     SecretSent,
     SecretWant,
@@ -162,13 +164,15 @@ class Session:
         self.displaced_by: Restore | None = None
         #: The number of nodes that the welcome has named.
         self.cluster_size = 0
+        #: Whether that welcome has said that the coordinator answers requests about images.
+        self.gets_offers = False
         self._leaving = False
         self._renewing = False
         self._resyncing: int | None = None  # the generation in the last Resync, until its snapshot arrives
         self._parts = Pieces()
         self._unread: dict[tuple[str, int], Observation] = {}
         self._sent: dict[tuple[str, int], int] = {}
-        self._asked: frozenset[ContentWant | SecretWant] = frozenset()
+        self._asked: frozenset[ContentWant | ImageWant | SecretWant] = frozenset()
         self._ailments: tuple[str, ...] = ()  # as sent over this connection
         self._devices: tuple[Lent, ...] = ()  # likewise
         self.volumes: tuple[Kept, ...] = ()  # likewise, from the hello on
@@ -209,6 +213,7 @@ class Session:
             StreamOpen: lambda message: [ev.OpenStream(message)],
             StreamClose: lambda message: [ev.CloseStream(message.stream)],
             ContentNone: lambda message: [ev.Answered(message)],
+            ImageOffer: lambda message: [ev.Answered(message)],
             SecretSent: self._take_secret,
             MeshGrant: lambda message: [ev.MeshTold(message)],
             MeshBody: lambda message: [ev.MeshTold(message)],
@@ -302,7 +307,7 @@ class Session:
             return self._broken(
                 f"the server sent an unexpected {type(message).__name__} message during the handshake"
             )
-        self.state, self.cluster_size = State.READY, message.nodes
+        self.state, self.cluster_size, self.gets_offers = State.READY, message.nodes, message.offers
         actions: list[ev.Action] = [
             ev.SetTimer(None),
             ev.Learn(message.time_ms),

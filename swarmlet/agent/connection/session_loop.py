@@ -206,6 +206,7 @@ class Conversation:
             case ev.Learn(time_ms):
                 self._node.learn(time_ms)
             case ev.Ready(name, settings):
+                self._workloads.contents.gets_offers = self._session.gets_offers
                 if self.replaces is not None:
                     self.replaces.close()
                 self._node.welcomed(name, settings)

@@ -286,6 +286,11 @@ def _built(plan: Plan, request: DeployRequest) -> DeployRequest:
     from swarmlet.client.docker.builds import needs_build, with_images  # noqa: PLC0415 - few files need it
 
     api, folder, spare = plan.api, plan.uploads.folder, plan.bundle.spare_builds
+    if request.dry_run and request.fleet and plan.options.build:  # only a built image has a price
+        built = with_images(api, plan.reporter, replace(request, dry_run=False), plan.bundle.builds, folder)
+        return replace(built, dry_run=True)
+    if request.dry_run and request.fleet:
+        plan.reporter.say("to build the images and see what the devices would download, add  --build")
     needed = needs_build(api, request, spare)
     certain = {name: spare[name] for name, is_needed in needed.items() if is_needed}
     request = with_images(api, plan.reporter, request, {**plan.bundle.builds, **certain}, folder)

@@ -16,6 +16,7 @@ from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.client_leases import ClientLeases
 from swarmlet.coordinator.control.watches import Watches
 from swarmlet.coordinator.host.own_address import KnownAddress
+from swarmlet.coordinator.image_supply.offers import Offers
 from swarmlet.coordinator.joining.minter import Minter
 from swarmlet.coordinator.joining.pairing import PairingService
 from swarmlet.coordinator.log_collector import LogCollector
@@ -141,6 +142,8 @@ class Services:
     client_leases: ClientLeases = field(default_factory=ClientLeases)
     #: Keeps the output of workloads that ask for it.
     collecting: LogCollector | None = None
+    #: Works out how images get to nodes.
+    offers: Offers | None = None
     #: Returns all notes of the cluster.
     notes: Callable[[], Awaitable[Sequence[Note]]] = no_notes
     #: Finds the open ports of workloads that are about to be updated, and returns those that listen.

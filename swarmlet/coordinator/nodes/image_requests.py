@@ -72,7 +72,7 @@ async def fetch_image(  # noqa: PLR0913 - what is asked of whom, and how
     logins = tuple(secret for secret in spec.secrets if secret == login_of(spec))
     image = pinned_image(spec)
     wanted = WorkloadSpec(name=spec.name, kind=spec.kind, image=image, pushed=spec.pushed, secrets=logins)
-    with members.streams.lending(node_uid, logins):
+    with members.streams.lending(node_uid, wanted):
         return await _request(
             members, node_uid, ImageTarget(wanted, anew, of, any_origin=any_origin), progress
         )

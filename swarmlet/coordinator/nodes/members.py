@@ -201,7 +201,9 @@ class Members:
         await self._check_clone(peer, hello, replaced=replaced)
         node = self._cluster.nodes[peer.node_uid]
         settings, size = self._enrollment.settings(node.node_uid), len(self._cluster.nodes)
-        peer.send(m.Welcome(node.name, settings, self._clock.wall_ms(), network=True, nodes=size))
+        peer.send(
+            m.Welcome(node.name, settings, self._clock.wall_ms(), network=True, nodes=size, offers=True)
+        )
         peer.welcomed, peer.greeting = True, Greeting(hello.version, hello.updates, self._clock.boot())
         self.on_welcomed()
         self.grants.follow(node.node_uid)

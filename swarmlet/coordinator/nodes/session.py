@@ -66,6 +66,7 @@ TABLE: dict[Phase, dict[type[m.Message], Phase]] = {
         m.Resync: Phase.MEMBER,
         m.RenewRequest: Phase.MEMBER,
         stream_messages.ContentWant: Phase.MEMBER,
+        stream_messages.ImageWant: Phase.MEMBER,
         stream_messages.SecretWant: Phase.MEMBER,
         stream_messages.StreamOpened: Phase.MEMBER,
         stream_messages.StreamClose: Phase.MEMBER,

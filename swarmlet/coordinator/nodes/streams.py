@@ -7,8 +7,7 @@ import contextlib
 import errno
 import logging
 import os
-from collections import Counter
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import Any
 
@@ -30,6 +29,7 @@ from swarmlet.link.stream_targets import (
 from swarmlet.model.log_lines import Range
 from swarmlet.model.names import is_digest
 from swarmlet.model.spec import Secret
+from swarmlet.model.workload import WorkloadSpec
 
 logger = logging.getLogger("swarmlet.coordinator.members.streams")
 
@@ -60,7 +60,7 @@ class Streams:
         self._peers = peers
         self._cluster = cluster
         self._clock = clock
-        self._lent = Counter[tuple[str, Secret]]()
+        self._asked: dict[str, list[WorkloadSpec]] = {}
 
     @property
     def handlers(self) -> Mapping[type, Handler]:
@@ -115,18 +115,24 @@ class Streams:
         return node_uid if node is None else node.name
 
     @contextlib.contextmanager
-    def lending(self, node_uid: str, logins: Iterable[Secret]) -> Iterator[None]:
-        """Let a node have logins of registries during a block, though no replica there needs them."""
-        lent = Counter((node_uid, login) for login in logins)
-        self._lent += lent
+    def lending(self, node_uid: str, spec: WorkloadSpec) -> Iterator[None]:
+        """Let a node have an image and its login during a block, though no replica there needs them."""
+        asked = self._asked.setdefault(node_uid, [])
+        asked.append(spec)
         try:
             yield
         finally:
-            self._lent -= lent
+            asked.remove(spec)
+            if not asked:
+                del self._asked[node_uid]
+
+    def list_asked(self, node_uid: str) -> Sequence[WorkloadSpec]:
+        """Return the images that a node is fetching on request."""
+        return self._asked.get(node_uid, ())
 
     def is_lent(self, node_uid: str, secret: Secret) -> bool:
         """Return whether a node fetches an image for which it needs this login."""
-        return (node_uid, secret) in self._lent
+        return any(secret in spec.secrets for spec in self.list_asked(node_uid))
 
     def carried(self, peer: Peer, event: Carried) -> None:
         """Pass on that the native engine has ended a stream."""

@@ -689,12 +689,16 @@ class ClusterState:
             return None
         return self._versions.get(workload_id, {}).get(rollout.next)
 
-    def content(self) -> frozenset[str]:
-        """Return the digests of all files that a kept version of a workload or a revision uses."""
+    def list_specs(self) -> tuple[WorkloadSpec, ...]:
+        """Return all kept versions of workloads, and the services of all revisions."""
         current = (workload.spec for workload in self.workloads.values())
         kept = (version.spec for versions in self._versions.values() for version in versions.values())
         defined = (definition.record.spec for definition in self.apps.definitions.values())
-        return frozenset().union(*map(content_of, (*current, *kept, *defined)))
+        return *current, *kept, *defined
+
+    def content(self) -> frozenset[str]:
+        """Return the digests of all files that a kept version of a workload or a revision uses."""
+        return frozenset().union(*map(content_of, self.list_specs()))
 
     def unseal(self, record: VersionRecord | WorkloadRecord) -> WorkloadSpec:
         """Return the specification in a record with its environment; its workload need not exist."""

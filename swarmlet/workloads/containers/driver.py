@@ -247,6 +247,8 @@ class ContainerDriver:
             body = request.create_body(job._replace(bounds=bounds), self._node, engine, places, grant)
             if any(not file.access for file in assignment.spec.files):
                 body["Image"] = image.identity
+            elif image.alias:
+                body["Image"] = image.alias
             run_class, body = _for_client(assignment, self._with_privileges(assignment, body, facts, places))
             try:
                 container_id, warnings = await self._create(job, body, image, resting)

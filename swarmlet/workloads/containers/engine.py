@@ -23,6 +23,7 @@ import msgspec
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.engines import usual_sockets
+from swarmlet.model.image_stores import make_alias
 from swarmlet.model.oci import short_name, untagged
 from swarmlet.model.workload import Resources
 from swarmlet.workloads.containers.async_calls import CALL_S, request_bytes, request_json
@@ -99,6 +100,8 @@ class Engine:
         #: The bytes that have arrived of each image that is being pulled, and those that are known.
         self.progress: dict[str, tuple[int, int]] = {}
         self.wasted = WastedDownloads(SystemClock())
+        #: Gets the image of a registry through the coordinator, and returns whether that sends it.
+        self.relay: Callable[[str], Awaitable[bool]] | None = None
 
     @property
     def has_answered(self) -> bool:
@@ -148,7 +151,9 @@ class Engine:
         try:
             return read_image(await self.ask(f"/images/{quote(name, safe='/:')}/json"), name)
         except GoneError:
-            return None
+            digest = name.partition("@sha256:")[2]
+            image = await self.image(alias := make_alias(name, digest)) if digest else None
+            return image and image._replace(alias=alias)
 
     async def places(self, image: Image) -> Places:
         """Return the user of a container of a local image, and the paths that it may write.
@@ -217,12 +222,13 @@ class Engine:
 
     async def _pull(self, name: str, login: str | None) -> Image:
         facts = await self.connect()
-        if login is None:
-            login = await self._in_thread(partial(login_for, name))
-        headers = {} if login is None else {"X-Registry-Auth": login}
-        target = f"/images/create?{urlencode(_pull_query(name))}"
         async with self.wasted.guard(name, facts.folders):
-            await watch_pull(partial(self.stream, target, "POST", headers=headers), name, self.progress)
+            if not (self.relay and await self.relay(name)):
+                if login is None:
+                    login = await self._in_thread(partial(login_for, name))
+                headers = {} if login is None else {"X-Registry-Auth": login}
+                target = f"/images/create?{urlencode(_pull_query(name))}"
+                await watch_pull(partial(self.stream, target, "POST", headers=headers), name, self.progress)
         image = await self.image(name)
         if image is None:
             raise error(Code.ENGINE_MISSING, detail=f"the engine stopped before it finished pulling {name}")

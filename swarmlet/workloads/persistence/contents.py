@@ -12,13 +12,21 @@ import errno
 import itertools
 import os
 import threading
-from collections.abc import AsyncIterator, Callable, Collection, Iterable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Iterable, Mapping
 from pathlib import Path
 
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.events import Carried
 from swarmlet.link.stream_descriptors import StreamDescriptors
-from swarmlet.link.stream_messages import ContentNone, ContentWant, SecretSent, SecretWant
+from swarmlet.link.stream_messages import (
+    ContentNone,
+    ContentWant,
+    ImageOffer,
+    ImageWant,
+    Offer,
+    SecretSent,
+    SecretWant,
+)
 from swarmlet.link.stream_targets import ContentTarget
 from swarmlet.model.digest import Growing
 from swarmlet.model.spec import File
@@ -41,6 +49,8 @@ _DISK_ERRORS = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, er
 _PIECE, _LOOK_S, _FOLLOW_S = 256 * 1024, 0.1, 0.05
 #: Seconds between two searches for unused files.
 _SWEEP_S = 3600.0
+#: Seconds that a request about an image waits for its answer, which a coordinator gives after at most 15.
+OFFER_S = 45.0
 
 
 class _Wanted:
@@ -88,6 +98,40 @@ class Contents:
         self._checked: set[str] = set()
         #: The secrets, which are requested in the same way.
         self.sealed = Sealed(directory.parent / "secrets", changed)
+        #: Whether the coordinator answers requests about images.
+        self.gets_offers = False
+        self._asking: dict[int, tuple[ImageWant, asyncio.Future[Offer | None]]] = {}
+        self._numbers = itertools.count(1)
+
+    @property
+    def directory(self) -> Path:
+        """The folder of the files."""
+        return self._directory
+
+    async def ask_offer(self, image: str, pushed: str, held: Iterable[str]) -> Offer:
+        """Return how an image gets here, however long that takes; the arguments are of ``ImageWant``."""
+        offer = None if self.gets_offers else Offer()
+        while offer is None:
+            want = ImageWant(next(self._numbers), image, pushed, tuple(held))
+            answer = asyncio.get_running_loop().create_future()
+            self._asking[want.number] = want, answer
+            self._changed()
+            try:
+                offer = await asyncio.wait_for(answer, OFFER_S)
+            except TimeoutError:
+                return Offer(why="the coordinator does not answer")
+            finally:
+                del self._asking[want.number]
+        return offer
+
+    async def make_room(self, size: int) -> None:
+        """Make space for ``size`` more bytes in the folder.
+
+        Raises:
+            SwarmletError: ``SWL-302`` the disk is full, ``SWL-506`` that is more than this node lends.
+        """
+        if self.room is not None:
+            await asyncio.to_thread(self.room.make, self._directory, size, self._in_use())
 
     async def get(self, digest: str, size: int) -> Path:
         """Return a file once it is here; may be cancelled.
@@ -118,7 +162,7 @@ class Contents:
             self._settle(digest, wanted)
         return path
 
-    async def read(self, digest: str, size: int, offset: int = 0) -> AsyncIterator[bytes]:
+    async def read(self, digest: str, size: int, offset: int = 0) -> AsyncGenerator[bytes, None]:
         """Yield a file from ``offset`` on, even while it is received: the caller has to check the digest.
 
         Raises:
@@ -175,21 +219,26 @@ class Contents:
         for digest in digests:
             (self._directory / digest).unlink(missing_ok=True)
 
-    def next_requests(self) -> tuple[ContentWant | SecretWant, ...]:
-        """Return the next requests to the coordinator: all secrets, and one file.
+    def next_requests(self) -> tuple[ContentWant | ImageWant | SecretWant, ...]:
+        """Return the next requests to the coordinator: all secrets and offers, and one file.
 
         The caller sends only those that differ from the result of its previous call.
         """
-        secrets = self.sealed.next_requests()
+        others: tuple[ImageWant | SecretWant, ...] = self.sealed.next_requests()
+        others += tuple(want for want, _ in self._asking.values())
         for digest, wanted in self._wanted.items():
             if wanted.waiting and wanted.checking is None:
                 self._requested = ContentWant(digest, wanted.held, wanted.attempt)
-                return (*secrets, self._requested)
+                return (*others, self._requested)
         self._requested = None
-        return secrets
+        return others
 
-    def answered(self, message: ContentNone | SecretSent) -> None:
-        """Handle the answer that a file does not exist, or the answer about a secret."""
+    def answered(self, message: ContentNone | ImageOffer | SecretSent) -> None:
+        """Handle the answer that a file does not exist, or the answer about an image or a secret."""
+        if isinstance(message, ImageOffer):
+            if message.number in self._asking and not (answer := self._asking[message.number][1]).done():
+                answer.set_result(message.offer)
+            return
         if isinstance(message, SecretSent):
             self.sealed.accept(message)
             return

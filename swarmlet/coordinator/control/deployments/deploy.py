@@ -62,12 +62,12 @@ from swarmlet.coordinator.control.fleets import checks as fleet_checks
 from swarmlet.coordinator.control.images import pull_rules
 from swarmlet.coordinator.control.images.deployment_images import (
     NEW,
+    Coming,
     errands_of,
-    fetched,
+    fetch_with_price,
     find_asked_device,
     note,
 )
-from swarmlet.coordinator.control.images.image_survey import PullTask
 from swarmlet.coordinator.control.images.pushed import with_image
 from swarmlet.coordinator.control.secrets import refuse_unset, with_secrets
 from swarmlet.coordinator.control.workloads.submissions import lost_image, refuse_hidden_name, submitted_spec
@@ -385,8 +385,7 @@ async def fetch(context: Context, request: DeployRequest) -> AsyncGenerator[Fetc
     requested = _specs(request, [secrets.token_hex(8) for _ in request.workloads])
     time_zones.refuse_unknown(requested)
     refuse_privileged(context, (), request.app)  # before any advice that only an administrator can finish
-    errands = await _errands(context, request, requested)
-    return fetched(context.services, request.app, errands, pull=bool(request.pull))
+    return fetch_with_price(context.services, request, await _find_coming(context, request, requested))
 
 
 async def _found(
@@ -396,8 +395,9 @@ async def _found(
     pulls = request.pull or (not request.dry_run and any(spec.pull for spec in requested))
     if request.found is not UNSET or not pulls:
         return request.found or ()
-    errands = [errand for errand in await _errands(context, request, requested) if errand.anew]
-    lines = [line async for line in fetched(context.services, request.app, errands, pull=bool(request.pull))]
+    coming = await _find_coming(context, request, requested)
+    asking = coming._replace(specs=(), errands=[errand for errand in coming.errands if errand.anew])
+    lines = [line async for line in fetch_with_price(context.services, request, asking)]
     return lines[-1].found or ()
 
 
@@ -415,9 +415,7 @@ def name_specs(cluster: ClusterState, request: DeployRequest) -> list[WorkloadSp
     return lay_out(cluster, request, _specs(request, [""] * len(request.workloads))).specs
 
 
-async def _errands(
-    context: Context, request: DeployRequest, requested: Iterable[WorkloadSpec]
-) -> list[PullTask]:
+async def _find_coming(context: Context, request: DeployRequest, requested: Iterable[WorkloadSpec]) -> Coming:
     """Return the images that nodes fetch before a deployment; refuse what the deployment would."""
     cluster = context.services.cluster
     (specs, renamed, _), _ = await _completed(context, request, requested, is_trial=True)
@@ -428,7 +426,8 @@ async def _errands(
         seat = seat_for(cluster, pool_of(cluster), request.app, specs) if _changes(diffs) else None
         node, is_only_asking = seat and seat.node, request.dry_run
     errands = errands_of(context.services, diffs, node, pull=bool(request.pull))
-    return [errand for errand in errands if errand.anew or not is_only_asking]
+    first = [errand for errand in errands if errand.anew or not is_only_asking]
+    return Coming(specs, _changes(diffs), first, fleet)
 
 
 async def _completed(

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
-from typing import Final
+import contextlib
+from collections import defaultdict
+from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
 
 from swarmlet.coordinator.apps.definitions import may_pull
 from swarmlet.coordinator.apps.fleet_rules import matches
@@ -19,8 +21,10 @@ from swarmlet.coordinator.state.job_results import find_done
 from swarmlet.coordinator.store.work_commands import Adjust, Deploy
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.deployment_view import Change, FetchLine
+from swarmlet.model.fleets import FleetSettings
 from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.records import NodeRecord, WorkloadRecord
+from swarmlet.model.requests import DeployRequest
 from swarmlet.model.steps import all_images
 from swarmlet.model.warning_classes import Harmless, Tolerated
 from swarmlet.model.workload import WorkloadSpec
@@ -29,6 +33,15 @@ from swarmlet.model.workload import WorkloadSpec
 _LINE_S: Final = 1.0
 #: Changes after which nodes may need another image or other files.
 NEW: Final = frozenset({Change.CREATE, Change.REPLACE, Change.UPDATE})
+
+
+class Coming(NamedTuple):
+    """The workloads of a deployment, whether any of them changes, and the images that nodes fetch first."""
+
+    specs: Sequence[WorkloadSpec]
+    is_new: bool
+    errands: Sequence[PullTask]
+    fleet: FleetSettings | None
 
 
 def errands_of(
@@ -101,6 +114,57 @@ async def fetched(
         yield running.result()
     finally:
         running.cancel()
+
+
+async def fetch_with_price(
+    services: Services, request: DeployRequest, coming: Coming
+) -> AsyncGenerator[FetchLine, None]:
+    """Yield the lines of :func:`fetched`, and before the last one what the images cost metered nodes.
+
+    Devices fetch in the rollout, so their price is that of the images which tags were found to mean. Other
+    nodes fetch now, after their price.
+    """
+    cluster, offers, fleet = services.cluster, services.offers, coming.fleet
+    lines = fetched(services, request.app, coming.errands, pull=bool(request.pull))
+    devices = _list_devices(cluster, request.app, fleet.where) if fleet else []
+    needs = defaultdict[str, list[WorkloadSpec]](list)
+    for errand in (one for one in coming.errands if not (fleet or one.anew)):
+        for uid in (uid for uid in errand.nodes if LONG_LEASE in cluster.nodes[uid].labels):
+            needs[uid].append(errand.spec)
+    with offers.expecting(devices) if offers else contextlib.nullcontext():
+        async for line in _report_price(services, needs):
+            yield line
+        async with contextlib.aclosing(lines):
+            async for line in lines:
+                if line.found is not None and (coming.is_new or any(one.is_new for one in line.found)):
+                    now_ms = services.clock.wall_ms()
+                    specs = [pull_rules.with_findings(spec, line.found, now_ms) for spec in coming.specs]
+                    async for own in _report_price(services, dict.fromkeys(devices, specs)):
+                        yield own
+                yield line
+
+
+def _list_devices(cluster: ClusterState, app: str, conditions: Sequence[str]) -> list[str]:
+    """Return the nodes that would take up a new revision of a fleet."""
+    record = cluster.apps.find(app)
+    instances = cluster.apps.list_devices(record.app_id) if record else {}
+    devices = {uid: cluster.apps.instances[one].device for uid, one in instances.items()}
+    pinned = {uid for uid, device in devices.items() if device and device.pin}
+    nodes = (
+        one for one in cluster.nodes.values() if one.profile.container_engine and matches(conditions, one)
+    )
+    return [one.node_uid for one in nodes if one.node_uid not in pinned]
+
+
+async def _report_price(
+    services: Services, needs: Mapping[str, Sequence[WorkloadSpec]]
+) -> AsyncGenerator[FetchLine, None]:
+    if needs and services.offers:
+        from swarmlet.coordinator.control.images.prices import Pricing  # noqa: PLC0415 - few deployments have one
+
+        async with contextlib.aclosing(Pricing(services, services.offers, needs).report()) as lines:
+            async for line in lines:
+                yield line
 
 
 async def _judged(survey: Survey, app: str, errands: Sequence[PullTask], *, pull: bool) -> FetchLine:

@@ -1,45 +1,55 @@
-"""Delivers images of the cluster to the engine, which pulls only missing layers from this agent.
+"""Brings images to the engine through the coordinator, which offers deltas for the versions that it has.
 
-An engine that cannot reach this agent's loopback, from another machine or from outside a container's network,
-gets the whole image as an archive. In both cases the image gets a name of ours, by which later starts find it
-without any network.
+An image of the cluster gets a name of ours, by which later starts find it without any network. That of a
+registry keeps its name.
 """
 
 from __future__ import annotations
 
 import asyncio
-import tarfile
-from collections.abc import AsyncIterator, Mapping
-from functools import partial
-from pathlib import Path
-from urllib.parse import quote, urlencode
+import contextlib
+import logging
+from collections.abc import Iterator, Mapping, Sequence
+from urllib.parse import quote
 from weakref import WeakValueDictionary
 
 import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.oci import Manifest, Part, Platform, read_manifest
+from swarmlet.link.stream_messages import Delta, Offer
+from swarmlet.model.image_stores import make_alias
+from swarmlet.model.oci import Manifest, Platform, read_manifest, read_plain_digests
 from swarmlet.model.spec import Pushed
 from swarmlet.model.workload import WorkloadSpec, image_of
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.exit_states import Program, may_run
-from swarmlet.workloads.containers.images.registry import Held, Registry
-from swarmlet.workloads.containers.pull_progress import watch_pull
-from swarmlet.workloads.containers.stream import EngineStreamError, Feed
+from swarmlet.workloads.containers.images.handover import Handover, Parcel, give_name, send
+from swarmlet.workloads.containers.images.local_layers import (
+    LocalImage,
+    PlainLayers,
+    find_shared,
+    list_versions,
+)
+from swarmlet.workloads.containers.images.rebuilding import NoDeltaError, Rebuilder
+from swarmlet.workloads.containers.stream import EngineStreamError
 from swarmlet.workloads.driver_protocol import NotYetError
 from swarmlet.workloads.persistence.contents import Contents
 
-_CHUNK = 1024 * 1024
+logger = logging.getLogger("swarmlet.workloads.images")
 
 
 class Deliveries:
     """Delivers images from the cluster to one engine, each image once at a time."""
 
     def __init__(self, engine: Engine, contents: Contents) -> None:
-        """Deliver images to ``engine``, with files from ``contents``."""
+        """Deliver images to ``engine``, with files from ``contents``; its pulls ask here first."""
         self._engine = engine
         self._contents = contents
         self._locks: WeakValueDictionary[str, asyncio.Lock] = WeakValueDictionary()
+        self._plain = PlainLayers(contents.directory.parent)
+        #: Images with deltas come one by one: each needs disk space, and may bring layers of the next.
+        self._patching = asyncio.Lock()
+        engine.relay = self._relay
 
     async def bring(self, spec: WorkloadSpec, pushed: Pushed) -> None:
         """Return once the engine has the image of a specification, under our name for it.
@@ -58,98 +68,143 @@ class Deliveries:
             if present is not None and (present.made_for in {"", processor} or not has_own):
                 return
             manifests = await self._manifests(pushed.digest, pushed.size)
-            if not await self._has(own_image(manifests, processor), name):
+            manifest = own_image(manifests, processor)
+            if not await self._has(manifest, name):
+                versions = await list_versions(self._engine, name)
+                offer = await self._contents.ask_offer(called, pushed.digest, versions)
+                manifest = manifests[offer.manifest][1] if offer.manifest in manifests else manifest
                 async with self._engine.wasted.guard(name, facts.folders):
-                    await self._pull(manifests, pushed, name, called)
+                    await self._deliver(await self._read(manifest, name, called), offer, versions)
             await self._remove_earlier(name)
-            # The engine has these files now, and a small board has no room for two copies.
-            digests = {part.sha256 for _, manifest in manifests.values() for part in manifest.parts()}
-            await asyncio.to_thread(self._contents.drop, {pushed.digest, *digests})
+            await asyncio.to_thread(self._contents.drop, manifests)
+
+    async def _relay(self, name: str) -> bool:
+        """Get the image of a registry through the coordinator; return false if the engine has to pull it."""
+        versions = await list_versions(self._engine, name) if self._contents.gets_offers else {}
+        offer = await self._contents.ask_offer(name, "", versions)
+        if not offer.manifest:
+            if offer.why:
+                logger.info("pulling an image from its registry", extra={"image": name, "why": offer.why})
+            return False
+        alias = make_alias(name, offer.origin)
+        if offer.origin in versions:
+            await give_name(self._engine, versions[offer.origin].identity, alias)
+        else:
+            try:
+                manifest = (await self._manifests(offer.manifest, offer.size))[offer.manifest][1]
+                if not await self._has(manifest, alias):
+                    await self._deliver(await self._read(manifest, alias, name), offer, versions)
+            except SwarmletError as failure:
+                if failure.code not in {Code.CONTENT_MISSING, Code.OVER_LIMIT}:
+                    raise
+                logger.warning(
+                    "pulling an image from its registry", extra={"image": name, "why": failure.what}
+                )
+                return False
+            await asyncio.to_thread(self._contents.drop, [offer.manifest])
+        if "@" not in name:
+            await give_name(self._engine, alias, name)
+        return True
 
     async def _manifests(self, digest: str, size: int) -> dict[str, tuple[int, Manifest]]:
         """Return the manifests of an image with their sizes, by digest; the first names the others."""
         path = await self._contents.get(digest, size)
-        try:
+        with _reading(digest):
             manifest = read_manifest(await asyncio.to_thread(path.read_bytes))
-        except ValueError as fault:
-            raise error(
-                Code.CONTENT_MISSING, digest=digest[:12], detail=f"the file is not an image manifest: {fault}"
-            ) from fault
         manifests = {digest: (size, manifest)}
         for entry in manifest.manifests:
             manifests |= await self._manifests(entry.sha256, entry.size)
         return manifests
 
+    async def _read(self, manifest: Manifest, name: str, called: str) -> Parcel:
+        config = manifest.config
+        assert config is not None  # noqa: S101 - no index is chosen or offered
+        path = await self._contents.get(config.sha256, config.size)
+        with _reading(config.sha256):
+            layers = read_plain_digests(await asyncio.to_thread(path.read_bytes), manifest)
+        return Parcel(manifest, config, layers, name, called)
+
     async def _has(self, manifest: Manifest, name: str) -> bool:
         """Tag the image if the engine has it already, built or pulled here; return whether it does."""
         if manifest.config is None or await self._engine.image(manifest.config.digest) is None:
             return False
-        await self._tag(manifest.config.digest, name)
+        await give_name(self._engine, manifest.config.digest, name)
         return True
 
-    async def _pull(
-        self, manifests: dict[str, tuple[int, Manifest]], pushed: Pushed, name: str, called: str
-    ) -> None:
-        parts = {
-            part.sha256: Held(part.media_type, part.size)
-            for _, manifest in manifests.values()
-            for part in manifest.parts()
-        }
-        parts |= {digest: Held(manifest.media_type, size) for digest, (size, manifest) in manifests.items()}
-        registry = Registry(parts, self._contents.read)
-        async with registry.open() as address:
-            by_digest = f"{address}@sha256:{pushed.digest}"
-            target = f"/images/create?{urlencode({'fromImage': address, 'tag': f'sha256:{pushed.digest}'})}"
-            if self._engine.podman:  # Podman expects TLS even on loopback, unless it is turned off
-                target = f"/libpod/images/pull?{urlencode({'reference': by_digest, 'tlsVerify': 'false'})}"
-            try:
-                await watch_pull(partial(self._engine.stream, target, "POST"), called, self._engine.progress)
-            except (SwarmletError, NotYetError) as failure:
-                if registry.failure is not None:
-                    raise registry.failure from failure
-                if registry.reached:
-                    raise
-                await self._load(manifests, name, called)
-                return
-        await self._tag(by_digest, name)
-        await self._ask("DELETE", f"/images/{quote(by_digest)}")
-
-    async def _load(self, manifests: dict[str, tuple[int, Manifest]], name: str, called: str) -> None:
-        """Send the engine the whole image, with all its layers."""
-        manifest = own_image(manifests, (await self._engine.connect()).processor)
-        files = {part.digest: await self._contents.get(part.sha256, part.size) for part in manifest.parts()}
-        feed = _archive(manifest, files, name)
-        await watch_pull(partial(self._engine.stream, "/images/load?quiet=0", "POST", feed=feed), called)
-
-    # ---- names on the engine
-
-    async def _tag(self, image: str, name: str) -> None:
-        repository, _, tag = name.rpartition(":")
-        query = urlencode({"repo": repository, "tag": tag})
+    async def _deliver(self, parcel: Parcel, offer: Offer, versions: Mapping[str, LocalImage]) -> None:
+        """Hand an image over with the deltas of an offer, or else with whole layers."""
+        why, old = offer.why, versions.get(offer.old)
         try:
-            await self._ask("POST", f"/images/{quote(image)}/tag?{query}")
-        except EngineStreamError as failure:
-            raise NotYetError(error(Code.ENGINE_MISSING, detail=str(failure))) from failure
+            if old:
+                async with self._patching:
+                    await self._hand_over(parcel, offer, old)
+        except NoDeltaError as failure:
+            why, old = str(failure), None
+        if why:
+            logger.warning("downloading whole layers of an image", extra={"image": parcel.called, "why": why})
+        if not old:
+            await self._hand_over(parcel, Offer(), None)
+        # The engine has these files now, and a small board has no room for two copies.
+        files = (*(part.sha256 for part in parcel.manifest.parts()), *(one.digest for one in offer.deltas))
+        await asyncio.to_thread(self._contents.drop, files)
+
+    async def _hand_over(self, parcel: Parcel, offer: Offer, old: LocalImage | None) -> None:
+        """Return once the engine has an image; raise :class:`NoDeltaError` if the deltas are to blame."""
+        recorded, shared = await asyncio.to_thread(self._plain.read), 0
+        if offer.deltas or not recorded.keys().isdisjoint(parcel.layers):
+            shared, _ = await find_shared(self._engine, parcel.layers)
+        deltas = [delta for delta in offer.deltas if delta.layer.digest in parcel.layers[shared:]]
+        unasked = set(parcel.layers[:shared]).difference(parcel.layers[shared:])
+        plain = {digest: size for digest, size in recorded.items() if digest in unasked}
+        plain |= {delta.layer.digest: delta.layer.size for delta in deltas}
+        with Rebuilder(self._engine, self._contents) as rebuilder:
+            if old and deltas:
+                await rebuilder.prepare(offer, deltas, old, parcel.called)
+            await asyncio.to_thread(self._plain.replace, parcel.layers, plain)
+            try:
+                await Handover(self._engine, self._contents, parcel, rebuilder).run(plain)
+            except (SwarmletError, NotYetError) as failure:
+                if rebuilder.fault:
+                    raise NoDeltaError(rebuilder.fault) from failure
+                if isinstance(failure, SwarmletError) and failure.fields.get("digest") in {
+                    one[:12] for one in plain
+                }:
+                    # The engine has lost a layer, which exists only packed on the coordinator.
+                    await asyncio.to_thread(self._plain.replace, parcel.layers[:shared], {})
+                    raise NotYetError(failure) from failure
+                raise
+        _log_saving(parcel.called, deltas)
 
     async def _remove_earlier(self, name: str) -> None:
         """Remove earlier versions of an image. A version in use stays until the next delivery."""
         repository = name.rpartition(":")[0]
         filters = quote(msgspec.json.encode({"reference": [repository]}))
         try:
-            images = msgspec.json.decode(await self._ask("GET", f"/images/json?filters={filters}"))
+            images = msgspec.json.decode(await send(self._engine, "GET", f"/images/json?filters={filters}"))
             tags = [tag for image in images for tag in image.get("RepoTags") or ()]
         except (EngineStreamError, msgspec.DecodeError, UnicodeDecodeError, AttributeError):
             return
         for tag in tags:
             if tag.startswith(f"{repository}:") and tag != name:
                 try:
-                    await self._ask("DELETE", f"/images/{quote(tag)}")
+                    await send(self._engine, "DELETE", f"/images/{quote(tag)}")
                 except EngineStreamError:
                     continue  # it is in use
 
-    async def _ask(self, method: str, target: str) -> bytes:
-        async with self._engine.stream(target, method, head_s=60.0) as answer:
-            return await answer.read()
+
+@contextlib.contextmanager
+def _reading(digest: str) -> Iterator[None]:
+    try:
+        yield
+    except ValueError as fault:
+        detail = f"the file does not describe an image: {fault}"
+        raise error(Code.CONTENT_MISSING, digest=digest[:12], detail=detail) from fault
+
+
+def _log_saving(image: str, deltas: Sequence[Delta]) -> None:
+    if deltas:
+        sizes = {"bytes": sum(one.size for one in deltas), "whole": sum(one.layer.packed for one in deltas)}
+        logger.info("rebuilt an image from deltas", extra={"image": image, **sizes})
 
 
 def own_image(manifests: Mapping[str, tuple[int, Manifest]], processor: str) -> Manifest:
@@ -163,40 +218,3 @@ def own_image(manifests: Mapping[str, tuple[int, Manifest]], processor: str) -> 
 
     images = (digest for digest, (_, manifest) in manifests.items() if manifest.config is not None)
     return manifests[min(images, key=rank)][1]
-
-
-# ---- an archive in the format of docker save
-
-
-def _archive(manifest: Manifest, files: dict[str, Path], name: str) -> Feed:
-    """Return an image as an archive that every engine can load; it is built while it is sent."""
-    if manifest.config is None:
-        raise ValueError("an index is no image")
-    config = f"{manifest.config.sha256}.json"
-    layers = [f"{layer.sha256}/layer.tar" for layer in manifest.layers]
-    index = msgspec.json.encode([{"Config": config, "RepoTags": [name], "Layers": layers}])
-    members: dict[str, Part] = dict(zip([config, *layers], [manifest.config, *manifest.layers], strict=True))
-    heads = {path: _head(path, part.size) for path, part in members.items()}
-    last = _head("manifest.json", len(index)) + index + _padding(len(index)) + bytes(1024)
-    size = sum(len(heads[path]) + part.size + len(_padding(part.size)) for path, part in members.items())
-
-    async def pieces() -> AsyncIterator[bytes]:
-        for path, part in members.items():
-            yield heads[path]
-            with await asyncio.to_thread(files[part.digest].open, "rb") as file:
-                while data := await asyncio.to_thread(file.read, _CHUNK):
-                    yield data
-            yield _padding(part.size)
-        yield last
-
-    return Feed(size + len(last), pieces)
-
-
-def _head(name: str, size: int) -> bytes:
-    info = tarfile.TarInfo(name)
-    info.size = size
-    return info.tobuf()
-
-
-def _padding(size: int) -> bytes:
-    return bytes(-size % tarfile.BLOCKSIZE)

@@ -7,7 +7,6 @@ import contextlib
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
-from urllib.parse import quote
 
 from swarmlet.errors import SwarmletError
 from swarmlet.model.digest import sha256_hex
@@ -15,6 +14,7 @@ from swarmlet.model.oci import short_name
 from swarmlet.model.workload import PUSHED_REPOSITORY
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.engine_errors import GoneError, UnderWayError
+from swarmlet.workloads.containers.images import pulled_images
 
 #: The folder in the data directory. Each name of an image has a file with the image's id.
 FOLDER: Final = "fetched-images"
@@ -41,7 +41,7 @@ class FetchedImages:
             with contextlib.suppress(SwarmletError, GoneError, UnderWayError, OSError):
                 image = await self._engine.image(name)
                 if image is not None and fetched in {"", image.identity}:
-                    await self._engine.ask(f"/images/{quote(name, safe='/:@')}", "DELETE")
+                    await pulled_images.remove(self._engine, name)
                 await asyncio.to_thread(self._path(name).unlink)
 
     def id_of(self, name: str) -> str:

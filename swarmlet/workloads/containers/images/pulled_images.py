@@ -12,7 +12,7 @@ from typing import Any
 from urllib.parse import quote
 
 from swarmlet.errors import SwarmletError
-from swarmlet.model.image_stores import content_of, registry_digests
+from swarmlet.model.image_stores import content_of, is_alias, registry_digests
 from swarmlet.model.oci import digests_of, short_name, untagged
 from swarmlet.model.pull_progress import Fetched
 from swarmlet.workloads.containers.async_calls import CALL_S, request_json
@@ -105,4 +105,14 @@ async def tidy(engine: Engine, name: str, keep: Iterable[str], meant: str) -> No
         if short not in kept:
             with contextlib.suppress(SwarmletError, GoneError, UnderWayError):
                 async with engine.repository_lock(name):
-                    await engine.ask(f"/images/{quote(tag, safe='/:')}", "DELETE")
+                    await remove(engine, tag)
+
+
+async def remove(engine: Engine, name: str) -> None:
+    """Remove a name of an image. As digests do, aliases go with the last tag, and the image with them."""
+    if (image := await engine.image(name)) is None:
+        return
+    await engine.ask(f"/images/{quote(image.alias or name, safe='/:@')}", "DELETE")
+    tags = () if "@" in name else (await _inspect(engine, image.identity)).get("RepoTags") or ()
+    for tag in tags if all(map(is_alias, tags)) else ():
+        await engine.ask(f"/images/{quote(tag, safe='/:')}", "DELETE")

@@ -10,7 +10,7 @@ import asyncio
 import contextlib
 import os
 import re
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
 from typing import Final, NamedTuple
 
 from swarmlet.errors import SwarmletError
@@ -30,7 +30,7 @@ class Held(NamedTuple):
 
 
 #: Yields a part from an offset on, while it is received from the coordinator.
-Read = Callable[[str, int, int], AsyncIterator[bytes]]
+Read = Callable[[str, int, int], AsyncGenerator[bytes, None]]
 
 
 class Registry:
@@ -49,6 +49,8 @@ class Registry:
         self.reached = False
         #: Why a part could not be sent.
         self.failure: SwarmletError | None = None
+        #: Set with that: an engine would ask again for a minute.
+        self.failed = asyncio.Event()
 
     @contextlib.asynccontextmanager
     async def open(self) -> AsyncIterator[str]:
@@ -94,11 +96,13 @@ class Registry:
 
     async def _send(self, writer: asyncio.StreamWriter, digest: str, size: int, offset: int) -> None:
         try:
-            async for data in self._read(digest, size, offset):
-                writer.write(data)
-                await writer.drain()
+            async with contextlib.aclosing(self._read(digest, size, offset)) as pieces:
+                async for data in pieces:
+                    writer.write(data)
+                    await writer.drain()
         except SwarmletError as failure:
             self.failure = failure  # the engine sees only a short answer
+            self.failed.set()
 
 
 async def _say(

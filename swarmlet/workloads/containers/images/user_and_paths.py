@@ -45,6 +45,8 @@ class Image(NamedTuple):
     filled_from: str = ""
     #: The parts of its configuration that describe its health check.
     health: Mapping[str, Any] = {}
+    #: The tag under which it was found, if the engine does not know it by its digest.
+    alias: str = ""
 
 
 def read_image(inspected: Mapping[str, Any], name: str) -> Image:

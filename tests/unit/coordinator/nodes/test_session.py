@@ -40,7 +40,7 @@ LISTENS = {
     Phase.CERTIFIED: {m.Hello, m.RenewRequest, m.Outranked, m.Leave, m.Goodbye},
     Phase.MEMBER: {
         m.Observed, m.Resync, m.RenewRequest, stream_messages.ContentWant, stream_messages.StreamOpened,
-        stream_messages.SecretWant, stream_messages.StreamClose,
+        stream_messages.SecretWant, stream_messages.ImageWant, stream_messages.StreamClose,
         m.Problem, m.Leave, m.Goodbye, m.MeshHello, m.MeshBody, m.MeshMeasured,
         network_messages.NetworkHello, network_messages.NetworkReport, network_messages.ConnectWant,
     },
