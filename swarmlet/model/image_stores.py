@@ -70,10 +70,8 @@ def registry_digests(inspected: Mapping[str, Any], name: str, *, containerd: boo
     """Return the digests by which the registry of ``name`` may give an image that had this name, hex."""
     tags = (tag.partition(_ALIAS) for tag in inspected.get("RepoTags") or ())
     aliased = tuple(last for own, _, last in tags if last and short_name(own) == short_name(untagged(name)))
+    if aliased:  # the engine's own digests are those of the agent's manifest
+        return aliased
     if not containerd:
-        return tuple(dict.fromkeys((*digests_of(inspected.get("RepoDigests") or (), name), *aliased)))
-    return (
-        aliased
-        if aliased or was_pulled(inspected) is False
-        else (str(inspected["Id"]).removeprefix("sha256:"),)
-    )
+        return digests_of(inspected.get("RepoDigests") or (), name)
+    return () if was_pulled(inspected) is False else (str(inspected["Id"]).removeprefix("sha256:"),)

@@ -41,6 +41,7 @@ NAMES = (
     "names",
     "outages",
     "pulls",
+    "deltas",
     "heartbeats",
     "nodes",
     "scale",
@@ -58,8 +59,9 @@ _TWICE = frozenset({"commands", "interpreter", "submit", "tasks", "idle"})
 _BY_PIP = frozenset({"functions", "swarm_cluster"})
 #: Seconds after which a measurement counts as broken: about twice what the longest one takes.
 _LIMIT_S = 600.0
-#: Backups copy 10 GB three times, which takes about 25 minutes on two cores; fleets have 10,000 devices.
-_LONGER_S = {"backups": 3000.0, "fleets": 1800.0}
+#: Backups copy 10 GB three times, which takes about 25 minutes on two cores; fleets have 10,000 devices,
+#: and deltas download and pack fourteen layers.
+_LONGER_S = {"backups": 3000.0, "fleets": 1800.0, "deltas": 1200.0}
 _DOCS = Path(__file__).resolve().parents[2] / "docs"
 
 

@@ -17,7 +17,7 @@ import msgspec
 
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.image_supply import registry_client
-from swarmlet.coordinator.image_supply.registry_client import RegistryError, Repository
+from swarmlet.coordinator.image_supply.registry_client import BrokenOffError, RegistryError, Repository
 from swarmlet.coordinator.image_supply.stored_images import StoredImage, choose_entry, read_image, read_text
 from swarmlet.model import oci
 from swarmlet.model.digest import sha256_hex
@@ -25,6 +25,8 @@ from swarmlet.system import private_files
 
 #: Bytes of a download that are stored at a time.
 _PART: Final = 4 * 1024 * 1024
+#: Each try goes on where the one before it broke off. After the last, all devices pull the image themselves.
+_TRIES: Final = 5
 
 #: The files of each image by its name and platform; the first is what the registry gives for the name.
 _Listing = dict[str, dict[str, list[str]]]
@@ -48,6 +50,12 @@ class Mirror:
             ValueError: It is no image for that platform.
             SwarmletError: The disk is full, or a file has another digest.
         """
+        for _ in range(_TRIES - 1):
+            with contextlib.suppress(BrokenOffError):
+                return await self._fetch(name, platform, login)
+        return await self._fetch(name, platform, login)
+
+    async def _fetch(self, name: str, platform: str, login: str) -> tuple[str, StoredImage]:
         async with registry_client.connect(name, login) as repository:
             origin = await self._fetch_manifest(repository, registry_client.find_reference(name))
             manifest = await self._read_manifest(origin)

@@ -26,6 +26,10 @@ class RegistryError(Exception):
     """A registry does not give an image; the text says why."""
 
 
+class BrokenOffError(RegistryError):
+    """A registry was reached, and the connection did not last."""
+
+
 class _Grant(msgspec.Struct):
     token: str = ""
     access_token: str = ""
@@ -82,8 +86,10 @@ async def connect(image: str, login: str) -> AsyncIterator[Repository]:
         raise RegistryError(f"{host} answers {refusal.status} {refusal.message}") from None
     except aiohttp.ClientConnectorError as failure:
         raise RegistryError(f"the coordinator cannot connect to {failure.host}: {failure.os_error}") from None
+    except aiohttp.ConnectionTimeoutError:
+        raise RegistryError(f"{host} does not answer the coordinator") from None
     except (aiohttp.ClientError, TimeoutError) as failure:
-        raise RegistryError(f"the connection to {host} broke off ({type(failure).__name__})") from None
+        raise BrokenOffError(f"the connection to {host} broke off ({type(failure).__name__})") from None
 
 
 class Repository:

@@ -11,6 +11,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.image_supply.delta_rules import Comparison, plan_comparison
 from swarmlet.coordinator.image_supply.mirror import Mirror
@@ -86,10 +88,7 @@ class Supplier:
             return Answer(Offer())
         origin, image = await self._find(question, question.pushed, login)
         found = Offer() if origin in question.held else await self._compare(question, image, login)
-        offer = Offer(
-            image.manifest, image.size, origin, found.old, found.old_layers, found.deltas, found.why
-        )
-        return Answer(offer, image)
+        return Answer(replace(found, manifest=image.manifest, size=image.size, origin=origin), image)
 
     async def _find(self, question: Question, digest: str, login: str) -> tuple[str, StoredImage]:
         """Return the digest and the image of a version; without a ``digest``, what the name means."""
@@ -104,16 +103,14 @@ class Supplier:
         for digest in filter(is_digest, question.held):
             try:
                 _, old = await self._find(question, digest, login)
-                comparison = plan_comparison(old, new)
-                made = await self._make(comparison) if comparison else Offer()
-            except FileNotFoundError:
-                why = "the coordinator no longer has the version that the node has"
+            except _FAULTS as fault:
+                why = f"the coordinator no longer gets the version that the node has: {_explain(fault)}"
+                continue
+            try:
+                made = await self._make(comparison) if (comparison := plan_comparison(old, new)) else Offer()
             except _FAULTS as fault:
                 return Offer(why=f"the coordinator cannot make a delta: {_explain(fault)}")
-            else:
-                return (
-                    Offer(old=digest, old_layers=made.old_layers, deltas=made.deltas) if made.deltas else made
-                )
+            return replace(made, old=digest) if made.deltas else made
         return Offer(why=why)
 
     async def _make(self, comparison: Comparison) -> Offer:

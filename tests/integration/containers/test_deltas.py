@@ -10,9 +10,10 @@ import docker
 import pytest
 
 from tests.fakes.images import shell_tar
+from tests.fakes.tls_registry import hash_bytes, make_image, make_layer
 from tests.integration import own_engines as own
 from tests.integration.harness import World, eventually
-from tests.integration.metered_device import MeteredDevice, connect_device, hash_bytes, make_image, make_layer
+from tests.integration.metered_device import MeteredDevice, connect_device
 
 pytestmark = [pytest.mark.docker, pytest.mark.netns, pytest.mark.timeout(240)]
 #: No compression makes these smaller.
@@ -67,7 +68,7 @@ def test_a_device_needs_no_registry_and_each_layer_leaves_that_once(world: World
         registry = device.registry
         registry.login = "till:a password"
         (login := world.directory / "login").write_text(registry.login)
-        world.stratoswarm_ok("secret", "set", f"registry/{registry.address}", "--from-file", str(login))
+        world.stratoswarm_ok("secret", "set", f"registry/{registry.address}", "--file", str(login))
         assert device.update(registry.publish("1", make_version(1)))[0] > len(NOISE)
         received, said = device.update(registry.publish("2", make_version(2)))
         assert received < FEW
