@@ -37,6 +37,7 @@ nav:
       - Placement: docs/concepts/placement.md
       - Volumes: docs/concepts/data.md
       - Low-data mode: docs/concepts/low-data.md
+      - Updates in kilobytes: docs/concepts/deltas.md
       - Published ports: docs/concepts/ports.md
       - Service names: docs/concepts/names.md
       - Domains and HTTPS: docs/concepts/domains.md

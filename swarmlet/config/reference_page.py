@@ -253,9 +253,10 @@ For a container workload, an `arch` constraint is compared with the architecture
 32-bit), not that of the kernel. `swarmlet doctor` tells you if a node has such a system.
 
 **Images.** A node gets the images that you [pushed](../guides/images.md#use-images-without-a-registry) from
-the cluster, and pulls other missing images from their registries. If the connection or the registry fails,
-the node retries at intervals of up to five minutes, and `stratoswarm ps` shows the reason. If the registry
-does not have the image or denies access, the workload fails immediately.
+the cluster. It pulls other missing images from their registries, unless
+[the coordinator does that for it](../concepts/deltas.md). If the connection or the registry fails, the node
+retries at intervals of up to five minutes, and `stratoswarm ps` shows the reason. If the registry does not
+have the image or denies access, the workload fails immediately.
 
 If you use Podman, also install `catatonit`, the init process that Podman runs in containers. Without it, a
 container's program may ignore the stop signal.

@@ -427,7 +427,7 @@ async def _find_coming(context: Context, request: DeployRequest, requested: Iter
         node, is_only_asking = seat and seat.node, request.dry_run
     errands = errands_of(context.services, diffs, node, pull=bool(request.pull))
     first = [errand for errand in errands if errand.anew or not is_only_asking]
-    return Coming(specs, _changes(diffs), first, fleet)
+    return Coming(specs, _changes(diffs), [] if request.dry_run and not request.pull else first, fleet)
 
 
 async def _completed(

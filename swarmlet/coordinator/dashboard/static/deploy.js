@@ -2,6 +2,7 @@
 import { html, useEffect, useRef, useState } from "./vendor/preact.js";
 import { Empty, Failure, Moment, useMay } from "./parts.js";
 import { check, deploy, fileOf, translate } from "./deploying.js";
+import { Downloads } from "./downloads.js";
 import { Editor } from "./editor.js";
 import { FleetDeployed } from "./fleet_rollout.js";
 import { Icon } from "./icon.js";
@@ -183,6 +184,7 @@ function Checked({ of: checked, file, selectLine, choose, prune, deploy: deployI
     : html`<p>This app requests privileges on its node, which only an administrator can grant.</p>`)}
     ${checked.shared_later?.length > 0 && html`<${SharedLater} paths=${checked.shared_later} given=${file} choose=${choose} />`}
     ${plan && html`<${Plan} of=${plan} where=${fleet?.where} />`}
+    ${plan && fleet && html`<${Downloads} of=${checked} />`}
     <${Warnings} list=${[...checked.warnings, ...(plan?.warnings || [])]} />
     ${fleet && html`<${TestDevices} given=${file.canary} choose=${(canary) => choose({ canary }, checked.request.prune)} setEdited=${setEdited} />`}
     ${(plan || mayPrune) && html`<div class="tools">

@@ -86,6 +86,11 @@ export async function check(file, prune) {
   try { return { ...found, plan: await eachPart(found, tryOut) }; } catch (failure) { return { ...found, failure }; }
 }
 
+/** Yields the lines with what the devices of a checked fleet would download. @param {Translation} checked */
+export async function* followPrice({ request, secrets }) {
+  if (request) yield* askLines("/v1/deployments/images", { ...await asTrial(request, secrets), dry_run: true });
+}
+
 /**
  * Lets the nodes pull the images of a request; returns what the registries said.
  * @param {DeployRequest} request @param {Translation["secrets"]} secrets @param {string[]} warnings @param {Tell} tell
@@ -95,6 +100,7 @@ async function fetchImages(request, secrets, warnings, tell) {
   let found;
   for await (const line of askLines("/v1/deployments/images", await asTrial(request, secrets))) {
     if (line.arriving) tell("Pulling images. Nothing changes until the nodes have them.", line.arriving);
+    if (line.doing) tell(`Nothing changes yet: ${line.doing}.`);
     warnings.push(...(line.warnings || []));
     found ||= line.found;
   }
