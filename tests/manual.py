@@ -20,6 +20,7 @@ GUIDES = [
 #: The guides without a session that ``tests/integration/manual`` types, and why.
 NOT_TYPED = {
     "start/comparison": "it has no example",
+    "concepts/deltas": "its example is of 40 devices; tests/integration/containers/test_deltas.py has one",
     "guides/clouds": "it needs an account with a cloud provider",
     "guides/dask": "its example is Python; tests/integration/python runs the files in examples/python",
     "guides/functions": "its examples are Python, which tests/integration/python runs",

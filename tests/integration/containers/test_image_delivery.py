@@ -5,9 +5,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import hashlib
+import os
+import random
 import shutil
 import subprocess
 import sys
+import threading
 import uuid
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
@@ -16,18 +19,26 @@ from typing import Any
 import docker
 import docker.errors
 import pytest
+from msgspec.structs import replace
 
 from swarmlet.client.docker.image_export import Archive
 from swarmlet.client.docker.image_upload import _exported
 from swarmlet.client.uploads import Brought
+from swarmlet.coordinator.content_store import Content
+from swarmlet.coordinator.image_supply.delta_maker import DeltaMaker
+from swarmlet.coordinator.image_supply.delta_rules import plan_comparison
+from swarmlet.coordinator.image_supply.stored_images import read_image
+from swarmlet.link.stream_messages import Offer
+from swarmlet.model.health import Space
 from swarmlet.model.spec import Pushed
 from swarmlet.model.workload import Kind, WorkloadSpec, image_of
 from swarmlet.workloads.containers.engine import Engine
-from swarmlet.workloads.containers.images import registry
+from swarmlet.workloads.containers.images import rebuilding, registry
 from swarmlet.workloads.containers.images.delivery import Deliveries
 from swarmlet.workloads.driver_protocol import Node
 from swarmlet.workloads.persistence.contents import Contents
 from tests.fakes.images import built_image
+from tests.fakes.tls_registry import make_image, make_layer
 from tests.integration import own_engines as own
 from tests.integration.containers.test_images import forget, name, one_more_layer
 
@@ -114,11 +125,11 @@ def test_an_engine_asks_only_for_layers_that_it_lacks(
         forget(engine, name)
     with gone_at_the_end(engine, first, second):
         deliver(first, kept)
-        # A manifest, a configuration and two layers; then all but the layer below.
-        assert len(set(kept.asked)) == 4
+        # A configuration and two layers; then all but the layer below.
+        assert len(set(kept.asked)) == 3
         asked, kept.asked = kept.asked, []
         deliver(second, kept)
-        assert len(set(kept.asked)) == 3
+        assert len(set(kept.asked)) == 2
         assert not set(asked) & set(kept.asked)
         kept.asked = []
         deliver(second, kept)
@@ -176,5 +187,56 @@ def test_podman_gives_and_gets_images_too(tmp_path: Path) -> None:
                  str(kept.place), image, *wanted],
                 capture_output=True, text=True, timeout=100, check=False, cwd=Path(__file__).parents[3],
             )  # fmt: skip
-            assert near.stdout == "3\n", near.stderr
+            assert near.stdout == "2\n", near.stderr
             assert [one["RepoTags"] for one in client.images()] == [[image_of(spec)]]
+
+
+class Offering(Kept):
+    """Files that are here already, with one offer for every image."""
+
+    offer = Offer()
+
+    async def ask_offer(self, *_question: Any) -> Offer:
+        return self.offer
+
+
+@pytest.mark.parametrize(
+    ("fault", "why"),
+    [
+        ("", ""),
+        ("other bytes", "the result has another digest"),
+        ("cut off", "it ends too early"),
+        ("other old layer", "the engine does not export the layer"),
+        ("full disk", "of disk space, and 0 kB are free"),
+    ],
+)
+def test_a_delta_that_is_of_no_use_costs_only_the_whole_layer(  # noqa: PLR0917 - fixtures
+    tmp_path: Path, engine: docker.APIClient, name: str, caplog: Any, monkeypatch: Any, fault: str, why: str
+) -> None:
+    kept, noise = Offering(tmp_path / "content"), random.Random(name).randbytes(2_500_000)
+    content, specs, images = Content(kept.place), [], []
+    for number in (1, 2, 3):
+        digest, files = make_image([make_layer({"file": noise + bytes([number])})], number)
+        for own_digest, data in files.items():
+            content.add_whole(own_digest, len(data), [data])
+        specs.append(pushed(name, digest, len(files[digest])))
+        images.append(read_image(content, digest, "linux/amd64"))
+    maker = DeltaMaker(content, threading.Event())
+    (old,), (delta,) = maker.make(plan_comparison(images[0], images[1]))
+    if fault == "other bytes":
+        delta = replace(maker.make(plan_comparison(images[0], images[2])).deltas[0], layer=delta.layer)
+    elif fault == "cut off":
+        os.truncate(kept.place / delta.digest, delta.size // 2)
+    elif fault == "other old layer":
+        old = replace(old, digest="0" * 64)
+    elif fault == "full disk":
+        monkeypatch.setattr(rebuilding, "measure_disks", lambda _: [Space("/", 0, 1)])
+    with gone_at_the_end(engine, *specs):
+        deliver(specs[0], kept)
+        kept.offer = Offer(old=images[0].manifest, old_layers=(old,), deltas=(delta,))
+        deliver(specs[1], kept)
+        assert engine.inspect_image(image_of(specs[1]))["RootFS"]["Layers"] == [
+            f"sha256:{delta.layer.digest}"
+        ]
+    assert (images[1].layers[0].file in kept.asked) == bool(fault)
+    assert [why in record.why for record in caplog.records if hasattr(record, "why")] == [True] * bool(fault)
