@@ -84,6 +84,9 @@ class TlsRegistry(ThreadingHTTPServer):
         self.offsets: list[int] = []
         #: Where it sends those who ask for a layer, if anywhere.
         self.elsewhere = ""
+        #: Layers wait while this is cleared.
+        self.flowing = threading.Event()
+        self.flowing.set()
 
     @contextlib.contextmanager
     def serving(self) -> Iterator[TlsRegistry]:
@@ -129,6 +132,7 @@ class _Answer(BaseHTTPRequestHandler):
     def _send_layer(self, data: bytes) -> None:
         offset = int(self.headers.get("Range", "bytes=0-")[6:-1])
         self.server.offsets.append(offset)
+        self.server.flowing.wait()
         self.send_response(307 if self.server.elsewhere else 206 if offset else 200)
         self.send_header("Location", self.server.elsewhere)
         self.send_header("Content-Length", str(len(data) - offset))

@@ -28,6 +28,7 @@ class MeteredDevice:
     """The device ``shop``, whose line is counted, and its cluster."""
 
     def __init__(self, world: World, cell: own.Cell, engine: Path, registry: TlsRegistry) -> None:
+        self.coordinator = world.running[-1]
         self.world, self.cell, self.engine, self.registry = world, cell, engine, registry
         self.data_dir = world.directory / "shop"
         self.agent: Running

@@ -32,6 +32,7 @@ from swarmlet.coordinator.host.exit_reason import read_end
 from swarmlet.coordinator.host.own_address import OwnAddress
 from swarmlet.coordinator.host.reach import describe_reach
 from swarmlet.coordinator.host.record_file import RecordFile
+from swarmlet.coordinator.image_supply.mirror import Mirror
 from swarmlet.coordinator.kube.records import opened
 from swarmlet.coordinator.mesh.event_recorder import EventRecording
 from swarmlet.coordinator.mesh.node_events import Happenings
@@ -63,6 +64,7 @@ from swarmlet.system.restore_copy import displacement
 from swarmlet.tokens.access import read_token
 from swarmlet.transfer.backup_folder import prune
 from swarmlet.workloads.containers.images.fetched_images import FetchedImages
+from swarmlet.workloads.containers.images.local_layers import PlainLayers
 from swarmlet.workloads.lifecycle.fallback import Begun
 from swarmlet.workloads.network.table import Table
 from swarmlet.workloads.persistence.journal import Journal
@@ -472,6 +474,13 @@ def test_a_node_knows_which_images_it_has_fetched(tmp_path: Path) -> None:
         f"sha256:{'ab' * 32}",
         "",
     )
+
+
+def test_a_node_knows_its_rebuilt_layers_and_a_coordinator_its_fetched_images(tmp_path: Path) -> None:
+    shutil.copy(RELEASED / "plain-layers-1.json", tmp_path / "plain-layers.json")
+    assert PlainLayers(tmp_path).read() == {"ab" * 32: 82452480}
+    mirror = Mirror(None, RELEASED / "mirrored-images-1.json")
+    assert mirror.find("docker.io/library/nginx:1.27", "linux/arm64") == "ab" * 32
 
 
 def test_a_new_leader_reads_the_plan_of_each_kind_of_operation() -> None:

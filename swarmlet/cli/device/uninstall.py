@@ -31,6 +31,7 @@ _OF_AGENT = frozenset(
         "journal",
         "output",
         "packages",
+        "plain-layers",
         "programs",
         "proxy",
         "results",

@@ -73,6 +73,7 @@ class Offers:
         self._answering: dict[Question, asyncio.Task[Answer]] = {}
         self._open = Counter[str]()
         self._expected = Counter[str]()
+        self._has_ended = False
 
     @property
     def handlers(self) -> Mapping[type, Handler]:
@@ -87,7 +88,7 @@ class Offers:
         return Supplier(self._parts.content, self._parts.listing)
 
     async def run(self) -> None:
-        """Keep the images of registries that versions of workloads name, until cancelled."""
+        """Keep the images of registries that workloads name until cancelled, and then end all work."""
         try:
             while True:
                 if await asyncio.to_thread(self._parts.listing.exists):
@@ -96,6 +97,9 @@ class Offers:
                     await asyncio.to_thread(self.supplier.mirror.renew, set(map(short_name, names)))
                 await asyncio.sleep(_RENEW_S)
         finally:
+            self._has_ended = True
+            for task in self._answering.values():
+                task.cancel()
             if "supplier" in vars(self):
                 self.supplier.close()
 
@@ -121,6 +125,8 @@ class Offers:
 
     async def _answer(self, question: Question, spec: WorkloadSpec) -> Answer:
         try:
+            if self._has_ended:  # the coordinator would wait for a whole download before it stops
+                raise asyncio.CancelledError
             return await self.supplier.answer(question, "" if spec.pushed else await self._read_login(spec))
         finally:
             del self._answering[question]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import random
 import re
+import subprocess
 
 import docker
 import pytest
@@ -122,3 +123,26 @@ def test_whole_layers_come_if_the_coordinator_has_lost_a_delta_or_the_old_layer(
         assert device.update(device.push("web:3", make_version(3)))[0] > len(NOISE)
         assert re.search("downloading whole layers.*cannot make a delta.*damaged", device.agent.output)
         assert device.hash_file("/library") == hash_bytes(make_library(3))
+
+
+def test_a_coordinator_stops_without_waiting_for_a_registry(world: World) -> None:
+    own.lacking("dockerd")
+    with connect_device(world) as device:
+        device.registry.flowing.clear()
+        assert device.deploy(device.registry.publish("1", make_version(1)), "--detach").returncode == 0
+        eventually(lambda: device.registry.offsets, "the download")
+        assert device.coordinator.stop() == 0
+        device.registry.flowing.set()
+
+
+def test_a_device_that_lacks_the_space_is_named_before_anything_changes(world: World) -> None:
+    own.lacking("dockerd")
+    (disk := world.directory / "shop").mkdir(mode=0o700)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=30M,mode=700", "none", disk], check=True)
+    try:
+        with connect_device(world) as device:
+            name = device.push("web:1", make_image([make_layer({"large": NOISE * 5})], 1))
+            warning = "the new images need about 60 MB of disk space, more than is free on shop"
+            eventually(lambda: warning in device.update(name, "--dry-run")[1], "the warning")
+    finally:
+        subprocess.run(["umount", "--lazy", disk], check=True)
