@@ -44,4 +44,4 @@ def test_the_check_of_a_fleet_has_its_price(world: World) -> None:
             price = re.compile(r"\d\.\d kB for shop \(2\.0 MB without deltas\)")
             unknown = re.compile(r"web:2-missing from its registry.*404", re.DOTALL)
             expect(rows).to_have_text([price, unknown], timeout=30_000)
-            assert not tab.is_wider_than_the_window()
+            assert not tab.is_wider_than_the_window
