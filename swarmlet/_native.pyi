@@ -42,6 +42,71 @@ class Xxh128:
     def hexdigest(self) -> str:
         """Return the hash as 32 small hexadecimal digits."""
 
+def hash_sha256(data: bytes, /) -> bytes:
+    """Return the 32 bytes of the SHA-256 of some bytes."""
+
+def hash_xxh128(data: bytes, /) -> bytes:
+    """Return the 16 bytes of the XXH3 hash with 128 bits of some bytes."""
+
+# ---------------------------------------------------------------- trees (native/host/tree.rs)
+
+#: An entry: path, the type bits of its mode (0 for a hard link), permission bits, uid, gid, mtime in
+#: seconds, link, size, digest, the nanoseconds of mtime, attributes, and content. The content is ``None`` for
+#: a link, the bytes of a small file without holes, ``OpenTuple`` for another file, and else a device number.
+FoundTuple: TypeAlias = tuple[
+    bytes, int, int, int, int, int, bytes, int, bytes, int, dict[bytes, bytes], bytes | OpenTuple | int | None
+]
+#: A file that is open until the next page is read: descriptor, device, inode, ctime and its nanoseconds.
+OpenTuple: TypeAlias = tuple[int, int, int, int, int]
+
+@final
+class TreeWalk:
+    """One walk through a directory in the order of its names. It follows no link. For one thread at a time."""
+
+    def __new__(
+        cls,
+        path: bytes,
+        file: bytes | None,
+        *,
+        in_use: bool,
+        covered: Sequence[bytes],
+        skipped: Sequence[bytes],
+        small: int,
+        digest_bytes: int,
+    ) -> Self:
+        """Open a directory, or raise ``OSError``.
+
+        Args:
+            path: The directory.
+            file: The only name in it that is read; the directory itself is then no entry.
+            in_use: Whether files may change meanwhile; they then come as they are found, or not at all.
+            covered: The paths of directories whose content is left out.
+            skipped: The beginnings of the names of attributes that are left out.
+            small: Files with fewer bytes are read, and hashed unless they are empty.
+            digest_bytes: How many bytes of a small file's SHA-256 are its digest.
+        """
+
+    def read_page(self) -> list[FoundTuple]:
+        """Return the next entries, each after its directory; none at the end.
+
+        Raises:
+            NativeError: ``changed`` with the path of a file that changed, unless ``in_use``.
+            OSError: A file cannot be read.
+            RecursionError: Directories are nested hundreds of levels deep.
+        """
+
+    def has_changed(self) -> bool:
+        """Return whether the open file of the last page has changed; false for a tree in use."""
+
+    def close(self) -> None:
+        """Close all files and directories."""
+
+def measure_tree(directory: str, most: int) -> tuple[int, int]:
+    """Return the bytes on disk below a directory, and about those of its files' content.
+
+    It follows no link, passes over what it cannot read, and begins no directory after ``most`` entries.
+    """
+
 # ---------------------------------------------------------------- keys (native/host/keys.rs)
 
 @final

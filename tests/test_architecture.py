@@ -41,8 +41,7 @@ OWNERS = {
     "sqlite3": {"coordinator/store"},
     "psutil": {"hardware/readings.py"},
     "prometheus_client": {"report/metrics.py", "coordinator/views/metrics.py"},
-    # The copier of `transfer/` runs in an image of what it has imported, without the native extension.
-    "hashlib": {"model/digest.py", "transfer/", "cli/admin/template_files"},
+    "hashlib": {"model/digest.py", "cli/admin/template_files"},
     "h11": {"coordinator/domains/proxy_client.py", "report/http.py"},
     "aiohttp": {f"coordinator/{folder}" for folder in ("api", "dashboard", "http", "kube", "peers")},
     "jsonpatch": {"coordinator/kube/protocol/patches.py"},

@@ -3,7 +3,7 @@
 use pyo3::buffer::PyBuffer;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
-use ring::digest::{Context, SHA256};
+use ring::digest::{Context, SHA256, digest};
 use twox_hash::XxHash3_128;
 
 /// Fewer bytes are hashed sooner than the GIL is given away and taken back.
@@ -55,7 +55,21 @@ impl Xxh128 {
     }
 }
 
-/// Passes the bytes of a buffer to `hash`, without the GIL if there are many.
+#[pyfunction]
+#[pyo3(signature = (data, /))]
+fn hash_sha256<'py>(data: &Bound<'py, PyBytes>) -> Bound<'py, PyBytes> {
+    let digest = run_hash(data.py(), data.as_bytes(), |bytes| digest(&SHA256, bytes));
+    PyBytes::new(data.py(), digest.as_ref())
+}
+
+#[pyfunction]
+#[pyo3(signature = (data, /))]
+fn hash_xxh128<'py>(data: &Bound<'py, PyBytes>) -> Bound<'py, PyBytes> {
+    let digest = run_hash(data.py(), data.as_bytes(), XxHash3_128::oneshot);
+    PyBytes::new(data.py(), &digest.to_be_bytes())
+}
+
+/// Passes the bytes of a buffer to `hash`.
 fn with_bytes(
     py: Python<'_>,
     data: &Bound<'_, PyAny>,
@@ -68,16 +82,23 @@ fn with_bytes(
         copy = PyBuffer::<u8>::get(data)?.to_vec(py)?;
         &copy
     };
-    if bytes.len() < DETACHED_BYTES {
-        hash(bytes);
-    } else {
-        py.detach(|| hash(bytes));
-    }
+    run_hash(py, bytes, hash);
     Ok(())
 }
 
-/// Registers the classes.
+/// Returns what `hash` makes of some bytes, without the GIL if there are many.
+fn run_hash<T: Send>(py: Python<'_>, bytes: &[u8], hash: impl FnOnce(&[u8]) -> T + Send) -> T {
+    if bytes.len() < DETACHED_BYTES {
+        hash(bytes)
+    } else {
+        py.detach(|| hash(bytes))
+    }
+}
+
+/// Registers the classes and functions.
 pub fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
+    module.add_function(wrap_pyfunction!(hash_sha256, module)?)?;
+    module.add_function(wrap_pyfunction!(hash_xxh128, module)?)?;
     module.add_class::<Sha256>()?;
     module.add_class::<Xxh128>()
 }

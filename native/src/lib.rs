@@ -17,6 +17,7 @@ mod quorum;
 mod reuse;
 mod splice;
 mod tokens;
+mod tree;
 
 use pyo3::prelude::*;
 
@@ -34,6 +35,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     splice::register(module)?;
     reuse::register(module)?;
     host::register(module)?;
+    tree::register(module)?;
     mesh::register(module)?;
     quorum::register(module)?;
     Ok(())

@@ -6,6 +6,7 @@ several times slower. Here it serves the clients for macOS and Windows, which ha
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import cache
 from typing import IO, TYPE_CHECKING, Final, cast
 
@@ -47,6 +48,19 @@ def xxh128() -> Xxh128 | None:
     """Return a new hash that finds damage many times faster than SHA-256; ``None`` without the extension."""
     kind = _quick_implementation()
     return None if kind is None else kind()
+
+
+@cache
+def find_hash_functions() -> tuple[Callable[[bytes], bytes], Callable[[bytes], bytes] | None]:
+    """Return functions for the SHA-256 and the XXH128 of bytes, each in a single call.
+
+    Without the extension there is none for XXH128.
+    """
+    try:
+        from swarmlet._native import hash_sha256, hash_xxh128  # noqa: PLC0415 - as above
+    except ImportError:
+        return lambda data: sha256(data).digest(), None
+    return hash_sha256, hash_xxh128
 
 
 def sha256_hex(data: bytes) -> str:

@@ -77,12 +77,14 @@ def sync_file_system(directory: str | Path) -> None:
         os.close(handle)
 
 
-def release_pages(file: IO[bytes]) -> None:
+def release_pages(file: IO[bytes] | int) -> None:
     """Drop the cached pages that are on the disk, and begin to write the others, to shorten a sync."""
-    file.flush()
+    if not isinstance(file, int):
+        file.flush()
+        file = file.fileno()
     if hasattr(os, "posix_fadvise"):
         with contextlib.suppress(OSError):
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+            os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def sync_tree(top: str | Path) -> None:

@@ -12,7 +12,6 @@ import shlex
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
-from itertools import zip_longest
 from typing import IO, Final, NamedTuple
 
 import msgspec
@@ -25,9 +24,18 @@ from swarmlet.system.private_files import release_pages, sync
 from swarmlet.transfer.archive_checksum import Checksum, matches
 from swarmlet.transfer.holes import data_size
 from swarmlet.transfer.listing import ListingCheck, trees_of
-from swarmlet.transfer.messages import CHUNK, Entry, EntryKind, Tree, digest_of
+from swarmlet.transfer.messages import CHUNK, SMALL, Entry, EntryKind, Tree, digest_of
 from swarmlet.transfer.staging import Contents, Staging
-from swarmlet.transfer.tar import BLOCK, END, DamagedError, Member, member_bytes, members
+from swarmlet.transfer.tar import (
+    BLOCK,
+    END,
+    DamagedError,
+    Member,
+    make_header,
+    make_padding,
+    member_bytes,
+    members,
+)
 from swarmlet.transfer.tree_reader import Item
 
 #: The newest format that this version reads, and the one that it writes.
@@ -36,6 +44,8 @@ _MANIFEST: Final = "backup.json"
 _CHECKSUM: Final = "checksum"
 _UNFINISHED: Final = "archive"
 _MOST_MANIFEST: Final = 4 * 1024 * 1024
+_OTHER_FILES: Final = "the list of files differs from the source"
+_FILE, _HARD_LINK = EntryKind.FILE, EntryKind.HARD_LINK
 #: The first bytes of compressed files, with the command that unpacks each.
 _PACKED: Final = {
     b"\x1f\x8b": "gunzip",
@@ -115,13 +125,26 @@ def write_archive(staged: Staging, sources: Sequence[str], path: str, label: Lab
 
 
 def _members(manifest: Manifest, listing: Iterator[Tree | Entry], contents: Contents) -> Iterator[bytes]:
+    """Yield the bytes of a backup up to its checksum; those of small files come many at a time."""
     yield from _small_file(manifest, _MANIFEST, msgspec.json.format(msgspec.json.encode(manifest)) + b"\n")
+    gathered, size = list[bytes](), 0
     for tree, entries in trees_of(listing):
+        root = f"{manifest.name}/{tree.name}".encode()
         for entry in entries:
             try:
-                yield from member_bytes(entry, f"{manifest.name}/{tree.name}".encode(), contents.of(entry))
+                gathered.append(header := make_header(entry, root))
             except ValueError as fault:
                 raise error(Code.TRANSFER_FAILED, detail=str(fault)) from None
+            size += len(header) + entry.size
+            if entry.size < SMALL:
+                gathered += contents.of(entry)
+            if size >= CHUNK or entry.size >= SMALL:
+                yield b"".join(gathered)
+                gathered, size = [], 0
+            if entry.size >= SMALL:
+                yield from contents.of(entry)
+            gathered.append(make_padding(entry))
+    yield b"".join(gathered)
 
 
 def _small_file(manifest: Manifest, name: str, data: bytes) -> Iterator[bytes]:
@@ -132,8 +155,22 @@ def _small_file(manifest: Manifest, name: str, data: bytes) -> Iterator[bytes]:
 def _verify(file: IO[bytes], path: str, listing: Iterable[Tree | Entry]) -> None:
     """Read a new backup as a restore does, and compare each file with the checksums of its sender."""
     release_pages(file)  # so that it comes from the disk, and not from memory
+    sent = iter(listing)
+
+    def compare(part: Tree | Entry, member: Member) -> None:
+        source = next(sent, None)
+        if isinstance(part, Entry) and isinstance(source, Entry):
+            data = member.data
+            chunks = digest_of(data) if data else b"".join(map(digest_of, member.content(file.fileno())))
+            if _essence(source, source.chunks) != _essence(part, chunks):
+                shown = os.fsdecode(member.entry.path)[-200:]
+                raise error(Code.TRANSFER_FAILED, detail=f"{shown!r} differs from its source")
+        elif not (isinstance(part, Tree) and isinstance(source, Tree) and part.name == source.name):
+            raise error(Code.TRANSFER_FAILED, detail=_OTHER_FILES)
+
     try:
-        fault = _difference(check_archive(file, path), listing)
+        check_content(open_archive(file, path, compare), path, lambda _read, _size: None)
+        fault = _OTHER_FILES if next(sent, None) else ""
     except SwarmletError as failure:
         fault = failure.fields.get("detail", failure.what)
     if fault:
@@ -142,22 +179,13 @@ def _verify(file: IO[bytes], path: str, listing: Iterable[Tree | Entry]) -> None
         )
 
 
-def _difference(backup: Archive, listing: Iterable[Tree | Entry]) -> str:
-    for tree, entries in trees_of(listing):
-        for sent, item in zip_longest(entries, backup.items(tree.name)):
-            if sent is None or item is None:
-                return f"the list of files in {tree.name} differs from the source"
-            chunks = b"".join(map(digest_of, item.content())) if item.content else b""
-            if _essence(sent) != _essence(replace(item.entry, chunks=chunks)):
-                return f"{os.fsdecode(sent.path)[-200:]!r} in {tree.name} differs from its source"
-    return ""
-
-
-def _essence(entry: Entry) -> tuple[object, ...]:
-    return entry.path, entry.kind, entry.size, entry.chunks, entry.holes or b"", entry.link
+def _essence(entry: Entry, chunks: bytes) -> tuple[object, ...]:
+    return entry.path, entry.kind, entry.size, chunks, entry.holes or b"", entry.link
 
 
 # ---- reading
+
+_OnPart = Callable[[Tree | Entry, Member], None]
 
 
 class Archive(NamedTuple):
@@ -170,23 +198,23 @@ class Archive(NamedTuple):
 
     def items(self, tree: str) -> Iterator[Item]:
         """Yield the entries of a tree."""
-        root, file = f"{self.manifest.name}/{tree}".encode(), self.file.fileno()
+        root, file = f"{self.manifest.name}/{tree}/".encode(), self.file.fileno()
         for member in members(file, self.offsets[tree]):
             entry = _in_tree(member.entry, root)
             if entry is None:
                 return
-            content = partial(member.content, file) if entry.kind is EntryKind.FILE else None
+            content = partial(member.content, file) if entry.kind is _FILE else None
             yield Item(entry if self.manifest.format > 1 else replace(entry, holes=None), content)
 
 
 def _in_tree(entry: Entry, root: bytes) -> Entry | None:
-    """Return an entry with its paths in the tree at ``root``; ``None`` for one elsewhere."""
-    if entry.path != root and not entry.path.startswith(root + b"/"):
-        return None
-    link = entry.link
-    if entry.kind is EntryKind.HARD_LINK:
-        link = link.removeprefix(root + b"/") if link.startswith(root + b"/") else b""
-    return replace(entry, path=entry.path[len(root) + 1 :], link=link)
+    """Return an entry with its paths in the tree at ``root``, which ends in a slash; else ``None``."""
+    path = entry.path.removeprefix(root)
+    if path == entry.path:
+        return replace(entry, path=b"") if path == root[:-1] else None
+    if entry.kind is _HARD_LINK:
+        return replace(entry, path=path, link=entry.link[len(root) :] if entry.link.startswith(root) else b"")
+    return replace(entry, path=path)
 
 
 def check_archive(
@@ -205,15 +233,18 @@ def check_archive(
     return backup
 
 
-def open_archive(file: IO[bytes], path: str) -> Archive:
-    """Check all of a backup but the content of its files; raise as :func:`check_archive`."""
+def open_archive(file: IO[bytes], path: str, on_part: _OnPart | None = None) -> Archive:
+    """Check all of a backup but the content of its files; raise as :func:`check_archive`.
+
+    ``on_part`` is called with each tree and each entry, and with the member at which it is found.
+    """
     start = portable.read_at(file.fileno(), 8, 0)
     if program := next((program for magic, program in _PACKED.items() if start.startswith(magic)), ""):
         detail = f"the file is compressed: decompress it with  {program} < {shlex.quote(path)} > backup.tar"
         raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail=detail)
     manifest, offset = read_manifest(file.fileno(), path)
     try:
-        offsets, last = _find_trees(members(file.fileno(), offset), manifest, path)
+        offsets, last = _find_trees(members(file.fileno(), offset), manifest, path, on_part)
     except DamagedError:
         raise error(
             Code.VOLUME_BACKUP_DAMAGED, path=path, detail="the file is truncated or damaged"
@@ -255,19 +286,26 @@ def read_manifest(file: int, path: str) -> tuple[Manifest, int]:
     )
 
 
-def _find_trees(found: Iterator[Member], manifest: Manifest, path: str) -> tuple[dict[str, int], Member]:
+def _find_trees(
+    found: Iterator[Member], manifest: Manifest, path: str, on_part: _OnPart | None
+) -> tuple[dict[str, int], Member]:
     """Return the offset of each tree, and the member with the checksum; refuse a member of no tree."""
     trees = {f"{manifest.name}/{tree.name}".encode(): tree.name for tree in manifest.trees}
     offsets: dict[str, int] = {}
-    check, root = ListingCheck(), b"/"
-    while (member := next(found)).entry.path != f"{manifest.name}/{_CHECKSUM}".encode():
-        fault = ""
-        if (name := trees.pop(member.entry.path, None)) is not None:
-            root, offsets[name] = member.entry.path, member.offset
-            fault = check.fault_of(Tree(name))
-        entry = _in_tree(member.entry, root)
-        if fault := fault or check.fault_of(entry or replace(member.entry, path=b"/" + member.entry.path)):
+    check, root, last = ListingCheck(), b"//", f"{manifest.name}/{_CHECKSUM}".encode()
+
+    def take(part: Tree | Entry) -> None:
+        if fault := check.fault_of(part):
             raise error(Code.VOLUME_BACKUP_DAMAGED, path=path, detail=fault)
+        if on_part is not None:
+            on_part(part, member)
+
+    while (entry := (member := next(found)).entry).path != last:
+        if entry.path in trees:
+            name = trees.pop(entry.path)
+            root, offsets[name] = entry.path + b"/", member.offset
+            take(Tree(name))
+        take(_in_tree(entry, root) or replace(entry, path=b"/" + entry.path))
     return offsets, member
 
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from typing import IO
 
 from swarmlet.system import portable
-from swarmlet.transfer.channel import interrupted, read_message
+from swarmlet.transfer.channel import interrupted, read_listing
 from swarmlet.transfer.messages import Entry, Tree
 
 
@@ -56,8 +56,7 @@ class Arriving:
             offset += len(data)
             return data
 
-        while isinstance(message := read_message(read), Tree | Entry):
-            yield message
+        return read_listing(read)
 
     def wait_for_end(self) -> None:
         """Return when all is stored; raise as :meth:`listing`."""

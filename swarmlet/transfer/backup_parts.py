@@ -45,7 +45,8 @@ def summary_of(backup: Archive, path: str) -> Summary:
         SwarmletError: ``SWL-573``: a text is too large.
     """
     texts, uploads = {}, {}
-    for entry, content, _ in _application_items(backup):
+    for item in _application_items(backup):
+        entry, content = item.entry, item.content
         name = entry.path.decode(errors="replace")
         folder, _, digest = name.partition("/")
         if content and folder == CONTENT and is_digest(digest):

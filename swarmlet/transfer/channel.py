@@ -11,7 +11,18 @@ import msgspec
 
 from swarmlet.errors import Code, SwarmletError, error, retold
 from swarmlet.system import portable
-from swarmlet.transfer.messages import CHUNK, LENGTH, MOST_BYTES, AnyMessage, Failed, Message, packed
+from swarmlet.transfer.messages import (
+    CHUNK,
+    LENGTH,
+    MOST_BYTES,
+    AnyMessage,
+    Entry,
+    Failed,
+    Message,
+    Page,
+    Tree,
+    packed,
+)
 
 #: Seconds in which the other side may read a failure.
 _PARTING_S: Final = 10.0
@@ -41,6 +52,12 @@ def read_message(read: Callable[[int], bytes | memoryview]) -> AnyMessage | None
         return None if len(data) < length else _DECODER.decode(data)
     except (msgspec.MsgspecError, UnicodeDecodeError) as failure:
         raise error(Code.TRANSFER_FAILED, detail=f"a message is damaged ({failure})") from failure
+
+
+def read_listing(read: Callable[[int], bytes]) -> Iterator[Tree | Entry]:
+    """Yield the trees and entries of a stored listing; raise ``SWL-576`` if it is damaged."""
+    while isinstance(message := read_message(read), Page | Tree | Entry):
+        yield from message.parts if isinstance(message, Page) else (message,)
 
 
 def interrupted() -> SwarmletError:
@@ -100,6 +117,24 @@ class Channel:
         if isinstance(message, Failed):
             raise retold(message.code, message.fields)
         return message
+
+    def receive_many(self) -> list[AnyMessage]:
+        """Return the next message, and those that have arrived whole with it.
+
+        Raises:
+            SwarmletError: The failure of the other side; ``SWL-570``: the connection ended.
+        """
+        messages = [self.receive()]
+        buffer, start, end = self._buffer, self._start, self._end
+        read_length, decode, head = LENGTH.unpack_from, _DECODER.decode, LENGTH.size
+        with contextlib.suppress(msgspec.MsgspecError, UnicodeDecodeError):  # the next call reports it
+            while start + head <= end and (stop := start + head + read_length(buffer, start)[0]) <= end:
+                if type(message := decode(buffer[start + head : stop])) is Failed:
+                    break
+                messages.append(message)
+                start = stop
+        self._start = start
+        return messages
 
     def expect(self, kind: type[_Expected]) -> _Expected:
         """Return the next message, which has to be of ``kind``.

@@ -52,7 +52,7 @@ def data_ranges(entry: Entry) -> Iterator[Range]:
 
 def data_size(entry: Entry) -> int:
     """Return the bytes of a file without its holes."""
-    return sum(length for _, length in data_ranges(entry))
+    return sum(length for _, length in data_ranges(entry)) if entry.holes else entry.size
 
 
 def chunk_ranges(entry: Entry) -> Iterator[Range]:

@@ -7,21 +7,23 @@ chunks that the receiver lacks, in the last pass also trees and their entries. :
 
 from __future__ import annotations
 
-import bisect
 import enum
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterable
 from typing import Final
 
 import msgspec
 
-from swarmlet.model.digest import sha256, xxh128
+from swarmlet.model.digest import find_hash_functions
 
 #: Bytes of a chunk; the last one of a file may be shorter.
 CHUNK: Final = 256 * 1024
 #: Bytes of a chunk's digest.
 DIGEST: Final = 16
+#: Files and chunks with fewer bytes are handled many at a time.
+SMALL: Final = 32 * 1024
 _LABEL: Final = b"\0xxh"
+_SHA256, _XXH128 = find_hash_functions()
 
 
 class Message(msgspec.Struct, frozen=True, gc=False, array_like=True):
@@ -29,10 +31,14 @@ class Message(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class Offer(Message, frozen=True, tag="offer"):
-    """Begins a pass of the sender named ``source``, whose trees have about ``size`` bytes."""
+    """Begins a pass of the sender named ``source``, whose trees take about ``size`` bytes on a disk.
+
+    ``content`` is about the bytes in their files, if the sender knows: small files take far more room.
+    """
 
     source: str
     size: int
+    content: int | None = None
 
 
 class Have(Message, frozen=True, tag="have"):
@@ -45,13 +51,6 @@ class Have(Message, frozen=True, tag="have"):
     digests: bytes
     exact: bool = False
     takes_labels: bool = False
-
-    def __contains__(self, digest: bytes) -> bool:
-        index = bisect.bisect_left(range(len(self.digests) // DIGEST), digest, key=self._digest)
-        return self._digest(index) == digest
-
-    def _digest(self, index: int) -> bytes:
-        return self.digests[index * DIGEST : (index + 1) * DIGEST]
 
 
 class Chunk(Message, frozen=True, tag="chunk"):
@@ -130,6 +129,12 @@ class Entry(Message, frozen=True, tag="entry"):
         return self.mtime * 1_000_000_000 + self.nanoseconds
 
 
+class Page(Message, frozen=True, tag="page"):
+    """Some parts of a listing on a receiver's disk, which are decoded in one call. It is never sent."""
+
+    parts: list[Tree | Entry]
+
+
 class Done(Message, frozen=True, tag="done"):
     """Ends a transfer; with ``whole`` the trees were listed, else only chunks were sent ahead."""
 
@@ -147,7 +152,7 @@ class Failed(Message, frozen=True, tag="failed"):
     fields: dict[str, str]
 
 
-AnyMessage = Offer | Have | Chunk | Tree | Entry | Done | Stored | Failed
+AnyMessage = Offer | Have | Chunk | Tree | Entry | Page | Done | Stored | Failed
 #: Precedes each message: its length.
 LENGTH: Final = struct.Struct(">I")
 #: The longest message: the digests of a terabyte.
@@ -157,7 +162,7 @@ _ENCODER: Final = msgspec.msgpack.Encoder()
 
 def packed(message: Message) -> bytes:
     """Return a message behind its length."""
-    data = msgspec.msgpack.encode(message)
+    data = _ENCODER.encode(message)
     return LENGTH.pack(len(data)) + data
 
 
@@ -167,21 +172,18 @@ def pack_into(buffer: bytearray, message: Message) -> None:
     LENGTH.pack_into(buffer, 0, len(buffer) - LENGTH.size)
 
 
-def label_of(place: str, data: bytes) -> bytes:
+def label_of(place: int, data: bytes) -> bytes:
     """Return a name for the chunk at a place in a backup, which never changes.
 
     It has the size of a digest, and ends with a checksum against damage on the receiver's disk. That is
     twenty times as fast as SHA-256 without CPU instructions for it. Without the extension it is the digest.
     """
-    check = _check_of(data)
-    return _LABEL + sha256(place.encode()).digest()[:8] + check if check else digest_of(data)
+    return _LABEL + place.to_bytes(8) + _XXH128(data)[:4] if _XXH128 else digest_of(data)
 
 
-def _check_of(data: bytes) -> bytes:
-    if (quick := xxh128()) is None:
-        return b""
-    quick.update(data)
-    return bytes.fromhex(quick.hexdigest())[:4]
+def find_first_place(origin: str) -> int:
+    """Return the place at which the tree of a backup with this name begins; its bytes count on from there."""
+    return int.from_bytes(digest_of(origin.encode())[:8]) >> 1
 
 
 def is_label(name: bytes) -> bool:
@@ -191,14 +193,18 @@ def is_label(name: bytes) -> bool:
 
 def is_named(data: bytes, name: bytes) -> bool:
     """Return whether a chunk is the one with a digest or a label."""
-    return (is_label(name) and name[-4:] == _check_of(data)) or digest_of(data) == name
+    if _XXH128 and name[:4] == _LABEL and name[-4:] == _XXH128(data)[:4]:
+        return True
+    return _SHA256(data)[:DIGEST] == name
 
 
 def digest_of(data: bytes) -> bytes:
     """Return the digest of a chunk."""
-    return sha256(data).digest()[:DIGEST]
+    return _SHA256(data)[:DIGEST]
 
 
-def split(digests: bytes) -> Iterator[bytes]:
-    """Yield each of some joined digests."""
+def split(digests: bytes) -> Iterable[bytes]:
+    """Return each of some joined digests."""
+    if len(digests) == DIGEST:
+        return (digests,)
     return (digests[start : start + DIGEST] for start in range(0, len(digests), DIGEST))

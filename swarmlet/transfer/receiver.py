@@ -10,9 +10,9 @@ from swarmlet.errors import Code, error
 from swarmlet.model.sizes import amount
 from swarmlet.transfer.arriving import Arriving
 from swarmlet.transfer.channel import Channel
-from swarmlet.transfer.holes import with_guessed_holes
+from swarmlet.transfer.holes import data_size, with_guessed_holes
 from swarmlet.transfer.listing import ListingCheck
-from swarmlet.transfer.messages import Chunk, Done, Entry, Offer, Stored, Tree, packed
+from swarmlet.transfer.messages import AnyMessage, Chunk, Done, Entry, Offer, Page, Stored, Tree, packed
 from swarmlet.transfer.staging import Staging, listing_name
 
 #: Bytes that stay free for the chunks in use, and for other programs; beside a small copy, its size and more.
@@ -44,7 +44,8 @@ def receive(
         OSError: The disk cannot be written.
     """
     listed = told = 0  # equal files are stored once, so the stored bytes may stay far below the size
-    offer, check = channel.expect(Offer), ListingCheck()
+    offer, check, last = channel.expect(Offer), ListingCheck(), None
+    total = offer.size if offer.content is None else offer.content
     _check_room(staged, offer.size, most)
     staged.delete(listing_name(offer.source))
     channel.send(packed(staged.have()))
@@ -53,28 +54,39 @@ def receive(
             arriving.abort()
         elif arriving is not None:
             arriving.begin(staged.open(_UNFINISHED))
-        while not isinstance(message := channel.receive(), Done):
-            if isinstance(message, Chunk):
-                staged.add(message.data, message.digest)
-            elif isinstance(message, Tree | Entry):
-                if fault := check.fault_of(message):
-                    raise error(Code.TRANSFER_FAILED, detail=fault)
-                listing.write(packed(message if isinstance(message, Tree) else with_guessed_holes(message)))
-                listed += message.size if isinstance(message, Entry) else 0
-                if arriving is not None and listed >= told + _TOLD_BYTES:
-                    told = listed
-                    staged.flush()
-                    listing.flush()
-                    arriving.grow(listing.tell())
-            else:  # the next pass begins
+        while not isinstance(last, Done):
+            messages = channel.receive_many()
+            last = messages[-1]  # a sender waits for the answer to an offer and to its end
+            if parts := _store_chunks(messages, staged, check):
+                listing.write(packed(Page(parts)))
+                listed += sum([data_size(part) for part in parts if isinstance(part, Entry)])
+            if arriving is not None and listed >= told + _TOLD_BYTES:
+                told = listed
+                staged.flush()
+                listing.flush()
+                arriving.grow(listing.tell())
+            if not isinstance(last, Chunk | Tree | Entry | Done):  # the next pass begins
                 channel.send(packed(staged.have()))
-            on_progress(max(staged.size, min(listed, offer.size)), offer.size)
+            on_progress(max(staged.size, min(listed, total)), total)
     staged.close()
-    if message.whole:
+    if last.whole:
         staged.rename(_UNFINISHED, listing_name(offer.source))
         if arriving is not None:
             arriving.grow(0, is_whole=True)
     channel.send(packed(Stored()))
+
+
+def _store_chunks(messages: list[AnyMessage], staged: Staging, check: ListingCheck) -> list[Tree | Entry]:
+    """Store the chunks among some messages, and return the checked parts of the listing among them."""
+    parts: list[Tree | Entry] = []
+    for message in messages:
+        if isinstance(message, Chunk):
+            staged.add(message.data, message.digest)
+        elif isinstance(message, (Entry, Tree)):
+            if fault := check.fault_of(message):
+                raise error(Code.TRANSFER_FAILED, detail=fault)
+            parts.append(message if isinstance(message, Tree) else with_guessed_holes(message))
+    return parts
 
 
 def _check_room(staged: Staging, size: int, most: int | None) -> None:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterable, Iterator
-from typing import Final
 
 from msgspec.structs import replace
 
 from swarmlet.transfer.channel import Channel
+from swarmlet.transfer.digest_set import DigestSet
 from swarmlet.transfer.messages import (
     CHUNK,
+    SMALL,
     Chunk,
     Done,
     Have,
@@ -18,6 +19,7 @@ from swarmlet.transfer.messages import (
     Stored,
     Tree,
     digest_of,
+    find_first_place,
     label_of,
     pack_into,
     packed,
@@ -26,8 +28,8 @@ from swarmlet.transfer.messages import (
 from swarmlet.transfer.spool import Spool
 from swarmlet.transfer.tree_reader import Item, Stamp
 
-#: Smaller files are read again in each pass: remembering them would take more memory than it saves time.
-_REMEMBERED_BYTES: Final = 32 * 1024
+#: Small messages are sent together, after so many files or so many bytes of content.
+_GATHERED_FILES, _GATHERED_BYTES = 256, 128 * 1024
 
 
 class Sender:
@@ -49,32 +51,36 @@ class Sender:
         self._source = source
         self._known = {} if known is None else known
         self._write: Callable[[bytes | bytearray], object] = channel.send
-        self._have = Have(b"")
+        self._have = DigestSet()
         self._last, self._buffer = b"", bytearray()
-        #: The tree of a backup that is being sent, if it is one.
-        self._origin = ""
+        #: The packed messages that wait to be sent, and the bytes of ``read`` at which they are due.
+        self._gathered: list[bytes] = []
+        self._due = 0
+        #: The first place of the tree of a backup that is being sent, if it is one.
+        self._first_place: int | None = None
         #: Bytes of content that were sent in this pass.
         self.sent = 0
         #: Bytes of content that were read in all passes.
         self.read = 0
         self._on_read = on_read
 
-    def begin_pass(self, size: int) -> None:
-        """Ask the receiver what it has, and whether it has room for ``size`` bytes."""
-        self._channel.send(packed(Offer(self._source, size)))
-        self._have, self.sent = self._channel.expect(Have), 0
+    def begin_pass(self, size: int, content: int | None = None) -> None:
+        """Ask the receiver what it has, and whether it has room for ``size`` bytes.
+
+        ``content`` is about the bytes in the files, if that is known and may be less.
+        """
+        self._channel.send(packed(Offer(self._source, size, content)))
+        self._have, self.sent = DigestSet(self._channel.expect(Have).digests), 0
 
     def send_ahead(self, items: Iterable[Item]) -> None:
         """Send the content of a tree that may still change."""
-        for item in items:
-            self._send_content(item)
+        self._send_items(items, lists=False)
 
     def send_tree(self, tree: Tree, items: Iterable[Item], origin: str = "") -> None:
         """Send a tree with its content; ``origin`` names one that never changes, which needs no hashing."""
-        self._origin = origin
-        self._write(packed(tree))
-        for item in items:
-            self._write(packed(replace(item.entry, chunks=self._send_content(item))))
+        self._first_place = find_first_place(origin) if origin else None
+        self._gathered.append(packed(tree))
+        self._send_items(items, lists=True)
 
     @contextlib.contextmanager
     def spooling(self, spool: Spool) -> Iterator[None]:
@@ -99,31 +105,62 @@ class Sender:
         self._channel.send(packed(Done(whole)))
         self._channel.expect(Stored)
 
-    def _send_content(self, item: Item) -> bytes:
-        """Send the chunks of a file that the receiver lacks; return the digests of all."""
-        self._channel.check()
-        if item.content is None:
-            return b""
-        known = None if item.stamp is None else self._known.get(item.stamp)
-        if known is not None and all(digest in self._have for digest in split(known)):
-            return known
-        digests = b"".join(map(self._send_chunk, item.content()))
-        if item.stamp is not None and item.entry.size >= _REMEMBERED_BYTES:
-            self._known[item.stamp] = digests
-        return digests
+    def _send_items(self, items: Iterable[Item], *, lists: bool) -> None:
+        """Send the chunks of each file that the receiver lacks, and then its entry if it ``lists``."""
+        for count, item in enumerate(items):
+            entry = item.entry
+            if item.content is None:
+                pass
+            elif entry.chunks:
+                for data in item.content():
+                    self._send_chunk(data, entry.chunks)
+            else:
+                entry = replace(entry, chunks=self._send_content(item.content, item.stamp))
+            if lists:
+                self._gathered.append(packed(entry))
+            if entry.size >= SMALL or not count % _GATHERED_FILES:
+                self._send_gathered()
+        self._send_gathered()
 
-    def _send_chunk(self, data: bytes) -> bytes:
-        self._channel.check()
-        is_labelled = self._origin and not _is_zeros(data)  # receivers know zeros by their digest
-        digest = label_of(f"{self._origin} {self.read}", data) if is_labelled else digest_of(data)
-        if digest != self._last and digest not in self._have:  # equal neighbours are zeros, mostly
-            pack_into(self._buffer, Chunk(data, digest))
-            self._write(self._buffer)
-            self.sent += len(data)
+    def _send_content(self, content: Callable[[], Iterator[bytes]], stamp: Stamp | None) -> bytes:
+        """Send the chunks of a file that the receiver lacks; return the digests of all."""
+        known = None if stamp is None else self._known.get(stamp)
+        if known is not None and all(map(self._have.has, split(known))):
+            return known
+        before, digests = self.read, bytearray()
+        for data in content():
+            if self._first_place is None or _is_zeros(data):  # receivers know zeros by their digest
+                digest = digest_of(data)
+            else:
+                digest = label_of(self._first_place + self.read, data)
+            self._send_chunk(data, digest)
+            digests += digest
+        if stamp is not None and self.read - before >= SMALL:  # others are cheap to read again
+            self._known[stamp] = bytes(digests)
+        return bytes(digests)
+
+    def _send_chunk(self, data: bytes, digest: bytes) -> None:
+        length = len(data)
+        self.read += length
+        if length >= SMALL or self.read >= self._due:
+            self._send_gathered()
+        if digest != self._last and not self._have.has(digest):  # equal neighbours are zeros, mostly
+            if length < SMALL:
+                self._gathered.append(packed(Chunk(data, digest)))
+            else:
+                pack_into(self._buffer, Chunk(data, digest))
+                self._write(self._buffer)
+            self.sent += length
         self._last = digest
-        self.read += len(data)
+
+    def _send_gathered(self) -> None:
+        """Send the small messages, and notice an abort or a failure of the receiver."""
+        self._channel.check()
+        if self._gathered:
+            self._write(b"".join(self._gathered))
+            self._gathered.clear()
+        self._due = self.read + _GATHERED_BYTES
         self._on_read(self.read)
-        return digest
 
 
 def _is_zeros(data: bytes) -> bool:

@@ -18,9 +18,20 @@ from typing import IO, Final
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.system import portable
 from swarmlet.system.private_files import release_pages
-from swarmlet.transfer.channel import read_message
+from swarmlet.transfer.channel import read_listing
 from swarmlet.transfer.holes import data_size
-from swarmlet.transfer.messages import CHUNK, DIGEST, Entry, Have, Tree, digest_of, is_label, is_named, split
+from swarmlet.transfer.messages import (
+    CHUNK,
+    DIGEST,
+    SMALL,
+    Entry,
+    Have,
+    Tree,
+    digest_of,
+    is_label,
+    is_named,
+    split,
+)
 
 #: Bytes of a file of chunks. Each is deleted after its last use, so using the chunks takes little more room.
 _SEGMENT_BYTES: Final = 16 * 1024 * 1024
@@ -29,6 +40,10 @@ _QUICK_S: Final = 1.0
 #: Precedes each chunk: its digest and its length.
 _HEAD: Final = struct.Struct(f">{DIGEST}sI")
 _CHUNKS: Final = ".chunks"
+#: Bytes that are written at a time, and read at a time in search of the heads of chunks.
+_BUFFER_BYTES, _INDEXED_BYTES = 128 * 1024, 16 * 1024
+#: The place of a chunk is one number: its segment, its offset there and its length, with 32 bits for each.
+_LOW: Final = (1 << 32) - 1
 #: Seconds to wait for an interrupted transfer to end, and between two tries.
 _LOCK_S, _LOOK_S = 5.0, 0.05
 #: The file with the places of the chunks in the last backup (``basis.py``).
@@ -111,9 +126,10 @@ class Staging:
         """Use the directory by its descriptor ``folder``, or by its path where directories have none."""
         self.path = path
         self._folder = folder
-        #: The place of each chunk's head: its segment times 2**32, plus its offset there.
         self._places: dict[bytes, int] = {}
         self._writing: IO[bytes] | None = None
+        #: The bytes of the open segment.
+        self._written = 0
         #: Whether the chunks are those of a restore. They are not forced to the disk, and go after their
         #: use: as far as memory allows, the disk then writes the data only once.
         self._is_restore = False
@@ -143,14 +159,16 @@ class Staging:
     def _index(self, segment: int) -> None:
         """Add the chunks of a segment; its last one may be cut off."""
         with self.open(f"{segment}{_CHUNKS}") as file:
-            size, offset = os.fstat(file.fileno()).st_size, 0
-            while len(head := portable.read_at(file.fileno(), _HEAD.size, offset)) == _HEAD.size:
-                digest, length = _HEAD.unpack(head)
-                if not length or offset + _HEAD.size + length > size:
-                    break
-                self._places[digest] = segment << 32 | offset
-                self.size += length
-                offset += _HEAD.size + length
+            size, offset, head = os.fstat(file.fileno()).st_size, 0, _HEAD.size
+            while len(window := portable.read_at(file.fileno(), _INDEXED_BYTES, offset)) >= head:
+                start, last = offset, offset + len(window) - head
+                while offset <= last:
+                    digest, length = _HEAD.unpack_from(window, offset - start)
+                    offset += head + length
+                    if not length or offset > size:
+                        return
+                    self._places[digest] = (segment << 32 | offset - length) << 32 | length
+                    self.size += length
 
     def open(self, name: str) -> IO[bytes]:
         """Open a file of the directory to read."""
@@ -161,7 +179,7 @@ class Staging:
         """Create a file that only its owner may read, in the place of an earlier one."""
         self.delete(name)
         flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL
-        return os.fdopen(os.open(self._at(name), flags, 0o600, dir_fd=self._folder), "wb")
+        return os.fdopen(os.open(self._at(name), flags, 0o600, dir_fd=self._folder), "wb", _BUFFER_BYTES)
 
     def rename(self, name: str, path: str) -> None:
         """Rename a file of the directory; ``path`` is absolute, or another name in the directory."""
@@ -181,7 +199,8 @@ class Staging:
 
     def have(self) -> Have:
         """Return the digests of all chunks."""
-        return Have(b"".join(sorted({*self._places, *self._in_basis})), exact=True, takes_labels=True)
+        digests = {*self._places, *self._in_basis} if self.basis else self._places
+        return Have(b"".join(sorted(digests)), exact=True, takes_labels=True)
 
     @property
     def _in_basis(self) -> Collection[bytes]:
@@ -192,14 +211,17 @@ class Staging:
         digest = digest if len(digest) == DIGEST else digest_of(data)  # older senders name none
         if digest in self._places or not data:
             return
-        if self._writing is None or self._writing.tell() >= _SEGMENT_BYTES:
+        if self._writing is None or self._written >= _SEGMENT_BYTES:
             self.close()
             self._note_if_cheap()
             self._segments.append(self._segments[-1] + 1 if self._segments else 0)
-            self._writing = self.create(f"{self._segments[-1]}{_CHUNKS}")
-        self._places[digest] = self._segments[-1] << 32 | self._writing.tell()
-        self._writing.writelines((_HEAD.pack(digest, len(data)), data))
-        self.size += len(data)
+            self._writing, self._written = self.create(f"{self._segments[-1]}{_CHUNKS}"), 0
+        length, offset = len(data), self._written + _HEAD.size
+        self._writing.write(_HEAD.pack(digest, length))
+        self._writing.write(data)
+        self._places[digest] = (self._segments[-1] << 32 | offset) << 32 | length
+        self._written = offset + length
+        self.size += length
         self._count += 1
         self._is_restore = is_label(digest)
         if not self._is_restore:  # it may be used again
@@ -256,8 +278,7 @@ class Staging:
             except FileNotFoundError:
                 raise error(Code.TRANSFER_INTERRUPTED) from None
             with file:
-                while isinstance(message := read_message(file.read), Tree | Entry):
-                    yield message
+                yield from read_listing(file.read)
 
     def contents(self, sources: Iterable[str]) -> Contents:
         """Return a reader for the content of all entries that some senders listed, in their order.
@@ -270,8 +291,8 @@ class Staging:
             if isinstance(entry, Entry):
                 total += data_size(entry)
                 for digest in split(entry.chunks):
-                    if digest in self._places:
-                        uses[self._places[digest] >> 32] += 1
+                    if place := self._places.get(digest):
+                        uses[place >> 64] += 1
                     elif digest not in self._in_basis:
                         raise error(Code.TRANSFER_FAILED, detail="a part of a file is missing")
         frees = any(map(is_label, self._places)) or self.free < 2 * total + _SEGMENT_BYTES
@@ -302,6 +323,8 @@ class Contents:
         self._places = places
         self._uses = uses
         self._frees = frees
+        #: The bytes that were read last, with their segment and offset as in a place.
+        self._window, self._window_start = b"", 0
         for segment in uses:
             self._free(segment)
 
@@ -313,7 +336,8 @@ class Contents:
         """
         size, expected = 0, data_size(entry)
         for digest in split(entry.chunks):
-            data = self._read(digest) if digest in self._places else self._read_basis(digest)
+            place = self._places.get(digest)
+            data = self._read(digest, place) if place else self._read_basis(digest)
             size += len(data)
             if size > expected:
                 break
@@ -333,13 +357,13 @@ class Contents:
             )
         return data
 
-    def _read(self, digest: bytes) -> bytes:
-        segment, offset = divmod(self._places[digest], 1 << 32)
-        with self._staged.open(f"{segment}{_CHUNKS}") as file:
-            head = portable.read_at(file.fileno(), _HEAD.size, offset).ljust(_HEAD.size, b"\0")
-            data = portable.read_at(
-                file.fileno(), min(_HEAD.unpack(head)[1], _SEGMENT_BYTES), offset + _HEAD.size
-            )
+    def _read(self, digest: bytes, place: int) -> bytes:
+        segment, start, length = place >> 64, (place >> 32) - self._window_start, place & _LOW
+        if start < 0 or start + length > len(self._window):  # the next small chunks mostly follow this one
+            with self._staged.open(f"{segment}{_CHUNKS}") as file:
+                self._window = portable.read_at(file.fileno(), max(length, SMALL), place >> 32 & _LOW)
+            start, self._window_start = 0, place >> 32
+        data = self._window[start : start + length]
         if not is_named(data, digest):
             self._staged.delete(f"{segment}{_CHUNKS}")
             raise error(

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import hashlib
 import os
 import stat
 from collections.abc import Iterable, Iterator
 from typing import Final
 
+from swarmlet.model.digest import sha256_of_file
 from swarmlet.model.folder_listing import Form, Found, Listed, Rights, is_alike
 from swarmlet.transfer.tree_reader import opened
 
@@ -116,7 +116,7 @@ def _examine(folder: int, name: bytes) -> Found:
         return Found(Listed(Form.FOLDER if stat.S_ISDIR(status.st_mode) else Form.OTHER, b"", rights))
     with opened(name, folder) as descriptor, open(descriptor, "rb", closefd=False) as file:
         is_binary = b"\0" in os.pread(descriptor, _HEAD, 0)
-        return Found(Listed(Form.FILE, hashlib.file_digest(file, "sha256").digest(), rights), is_binary)
+        return Found(Listed(Form.FILE, sha256_of_file(file).digest(), rights), is_binary)
 
 
 @contextlib.contextmanager

@@ -32,7 +32,7 @@ MOST_CONFLICTS: Final = 6
 def conflicts(source: str, target: str) -> Iterator[bytes]:
     """Yield the paths at which both directories have something, but not the same."""
     below = b"/"
-    for entry, _, _ in directory_items(source):
+    for entry in (item.entry for item in directory_items(source)):
         there = None if entry.path.startswith(below) else examine(target, entry.path).entry
         if there is not None and not is_alike(there, examine(source, entry.path).entry):
             below = entry.path + b"/"
@@ -152,7 +152,7 @@ def _without_rights(item: Item) -> Item:
     if entry.kind is EntryKind.DIRECTORY:
         return item
     attributes = {name: value for name, value in entry.attributes.items() if name != b"security.capability"}
-    return item._replace(entry=replace(entry, mode=entry.mode & 0o777, attributes=attributes))
+    return replace(item, entry=replace(entry, mode=entry.mode & 0o777, attributes=attributes))
 
 
 def _is_unused(folder: str) -> bool:

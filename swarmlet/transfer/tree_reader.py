@@ -1,4 +1,7 @@
-"""Reads the entries of a directory, with all that the kernel tells of each file."""
+"""Reads the entries of a directory, with all that the kernel tells of each file.
+
+The extension walks, and reads small files (``native/host/src/tree``). So only Linux reads directories.
+"""
 
 from __future__ import annotations
 
@@ -9,24 +12,25 @@ import stat
 import time
 from collections.abc import Callable, Collection, Iterator
 from functools import partial
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
+import msgspec
 from msgspec.structs import replace
 
 from swarmlet.transfer.holes import Range, chunk_ranges, holes_between
-from swarmlet.transfer.messages import Entry, EntryKind
+from swarmlet.transfer.messages import DIGEST, SMALL, Entry, EntryKind
+
+if TYPE_CHECKING:
+    from swarmlet._native import OpenTuple, TreeWalk
 
 #: Seconds after which the times of a file show every change: writes to mapped memory show late.
 _SETTLED_S: Final = 600
-#: Failures for a file that was removed or replaced while its directory was read.
-_REPLACED: Final = frozenset(
-    {errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.EINVAL, errno.ENXIO, errno.ENODATA}
-)
 KINDS: Final = {
     stat.S_IFREG: EntryKind.FILE, stat.S_IFDIR: EntryKind.DIRECTORY, stat.S_IFLNK: EntryKind.SYMLINK,
     stat.S_IFIFO: EntryKind.FIFO, stat.S_IFSOCK: EntryKind.SOCKET, stat.S_IFCHR: EntryKind.CHARACTER_DEVICE,
     stat.S_IFBLK: EntryKind.BLOCK_DEVICE,
 }  # fmt: skip
+_FOUND_KINDS: Final = KINDS | {0: EntryKind.HARD_LINK}
 #: The beginnings of attributes that belong to a machine or its file system; each machine sets its own.
 _OF_THE_MACHINE: Final = (
     b"security.selinux", b"security.SMACK64", b"security.ima", b"security.evm", b"btrfs.", b"bcachefs",
@@ -41,8 +45,11 @@ class ChangedError(Exception):
     """A file changed while it was read; the text is its path in the tree."""
 
 
-class Item(NamedTuple):
-    """An entry without its chunks; ``content`` yields them, until the next item is taken."""
+class Item(msgspec.Struct, frozen=True):
+    """An entry; ``content`` yields its chunks, until the next item is taken.
+
+    The entry names no chunks, except that of a small file whose reader has hashed it already.
+    """
 
     entry: Entry
     content: Callable[[], Iterator[bytes]] | None = None
@@ -60,77 +67,67 @@ def directory_items(path: str, *, in_use: bool = False, covered: Collection[byte
     Raises:
         ChangedError: A file changed, unless ``in_use``.
         OSError: A file cannot be read.
+        RecursionError: Directories are nested hundreds of levels deep.
     """
-    with opened(path, None, os.O_DIRECTORY) as root:
-        yield Item(_entry(b"", os.fstat(root), root))
-        yield from _Walk(in_use, covered).below(root, b"")
+    return _walk_items(os.fsencode(path), None, covered, in_use=in_use)
 
 
 def file_items(path: str, name: bytes, *, in_use: bool = False) -> Iterator[Item]:
     """Yield a directory that has one file as ``name``; fails as :func:`directory_items`."""
     folder, file = os.path.split(os.fsencode(path))
-    with opened(folder, None, os.O_DIRECTORY) as root:
-        yield Item(Entry(b"", EntryKind.DIRECTORY, 0o755, mtime=int(time.time())))
-        yield from _Walk(in_use, ()).named(root, file, name)
+    yield Item(Entry(b"", EntryKind.DIRECTORY, 0o755, mtime=int(time.time())))
+    for item in _walk_items(folder, file, (), in_use=in_use):
+        yield replace(item, entry=replace(item.entry, path=name + item.entry.path.removeprefix(file)))
 
 
-class _Walk:
-    """One walk through a directory, which remembers the files that have several names."""
+def _walk_items(
+    root: bytes, file: bytes | None, covered: Collection[bytes], *, in_use: bool
+) -> Iterator[Item]:
+    from swarmlet._native import NativeError, TreeWalk  # noqa: PLC0415 - clients on all systems need Item
 
-    def __init__(self, in_use: bool, covered: Collection[bytes]) -> None:
-        self._in_use = in_use
-        self._covered = covered
-        self._first_names: dict[tuple[int, int], bytes] = {}
+    walk = TreeWalk(
+        root,
+        file,
+        in_use=in_use,
+        covered=[*covered],
+        skipped=_OF_THE_MACHINE,
+        small=SMALL,
+        digest_bytes=DIGEST,
+    )
+    try:
+        while page := walk.read_page():
+            for path, bits, mode, uid, gid, mtime, link, size, digest, rest, attributes, content in page:
+                kind, holes = _FOUND_KINDS[bits], b"" if isinstance(content, bytes) else None
+                entry = Entry(path, kind, mode, uid, gid, mtime, link, size, digest, rest, attributes, holes)
+                if isinstance(content, bytes):
+                    yield Item(entry, ((content,) if content else ()).__iter__)
+                elif isinstance(content, tuple):
+                    yield _describe_open_file(walk, entry, content)
+                else:
+                    yield Item(replace(entry, device=content or 0))
+    except NativeError as changed:
+        raise ChangedError(changed.args[1]) from None
+    finally:
+        walk.close()
 
-    def below(self, folder: int, prefix: bytes) -> Iterator[Item]:
-        for name in sorted(map(os.fsencode, os.listdir(folder))):
-            yield from self.named(folder, name, prefix + name)
 
-    def named(self, folder: int, name: bytes, path: bytes) -> Iterator[Item]:
-        try:
-            yield from self._items(folder, name, path)
-        except OSError as failure:
-            if failure.errno not in _REPLACED:
-                is_named = isinstance(failure.filename, str) and failure.filename.startswith(
-                    os.fsdecode(path)
-                )
-                raise OSError(
-                    failure.errno, failure.strerror, failure.filename if is_named else os.fsdecode(path)
-                ) from None
-            if not self._in_use:
-                raise ChangedError(os.fsdecode(path)) from None
+def _describe_open_file(walk: TreeWalk, found: Entry, facts: OpenTuple) -> Item:
+    """Return the item for a file that is large, or may have holes."""
+    file, device, inode, changed_s, changed_ns = facts
+    try:
+        entry = replace(found, holes=holes_between(_data_ranges(file, found.size), found.size))
+    except ValueError as fault:
+        raise OSError(errno.EFBIG, str(fault), os.fsdecode(found.path)) from None
+    stamp = device, inode, entry.size, entry.mtime_ns, changed_s, changed_ns, hash(entry.holes)
+    is_settled = changed_s < time.time() - _SETTLED_S
+    return Item(entry, partial(_read_chunks, walk, file, entry), stamp if is_settled else None)
 
-    def _items(self, folder: int, name: bytes, path: bytes) -> Iterator[Item]:
-        status = os.stat(name, dir_fd=folder, follow_symlinks=False)
-        if stat.S_ISDIR(status.st_mode):
-            with opened(name, folder, os.O_DIRECTORY) as inner:
-                yield Item(_entry(path, status, inner))
-                yield from () if path in self._covered else self.below(inner, path + b"/")
-        elif (first := self._first_name(path, status)) != path:
-            yield Item(replace(_entry(path, status, None), kind=EntryKind.HARD_LINK, link=first))
-        elif stat.S_ISREG(status.st_mode):
-            with opened(name, folder) as file:
-                holes = _holes(file, status.st_size)
-                entry = replace(_entry(path, status, file), size=status.st_size, holes=holes)
-                is_settled = status.st_ctime < time.time() - _SETTLED_S
-                content = partial(self._content, file, entry, _stamp(status))
-                yield Item(entry, content, (*_stamp(status), hash(holes)) if is_settled else None)
-        else:
-            link = os.readlink(name, dir_fd=folder) if stat.S_ISLNK(status.st_mode) else b""
-            entry = _entry(path, status, b"/proc/self/fd/%d/%s" % (folder, name))
-            yield Item(replace(entry, link=link, device=status.st_rdev))
 
-    def _first_name(self, path: bytes, status: os.stat_result) -> bytes:
-        if status.st_nlink == 1:
-            return path
-        return self._first_names.setdefault((status.st_dev, status.st_ino), path)
-
-    def _content(self, file: int, entry: Entry, stamp: Stamp) -> Iterator[bytes]:
-        if stat.S_ISREG(os.fstat(file).st_mode):
-            for offset, length in chunk_ranges(entry):
-                yield os.pread(file, length, offset)
-        if not self._in_use and _stamp(os.fstat(file)) != stamp:
-            raise ChangedError(os.fsdecode(entry.path))
+def _read_chunks(walk: TreeWalk, file: int, entry: Entry) -> Iterator[bytes]:
+    for offset, length in chunk_ranges(entry):
+        yield os.pread(file, length, offset)
+    if walk.has_changed():
+        raise ChangedError(os.fsdecode(entry.path))
 
 
 @contextlib.contextmanager
@@ -143,46 +140,6 @@ def opened(name: str | bytes, folder: int | None, flags: int = 0) -> Iterator[in
         yield descriptor
     finally:
         os.close(descriptor)
-
-
-def _stamp(status: os.stat_result) -> Stamp:
-    return status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
-
-
-def _entry(path: bytes, status: os.stat_result, file: int | bytes | None) -> Entry:
-    """Return the entry for a status, with the attributes of ``file``."""
-    kind, mode = KINDS[stat.S_IFMT(status.st_mode)], stat.S_IMODE(status.st_mode)
-    seconds, nanoseconds = divmod(status.st_mtime_ns, 1_000_000_000)
-    attributes = {} if file is None else _attributes(file)
-    return Entry(
-        path,
-        kind,
-        mode,
-        status.st_uid,
-        status.st_gid,
-        seconds,
-        nanoseconds=nanoseconds,
-        attributes=attributes,
-    )
-
-
-def _attributes(file: int | bytes) -> dict[bytes, bytes]:
-    follows = isinstance(file, int)  # Python refuses a descriptor otherwise
-    try:
-        names = sorted(map(os.fsencode, os.listxattr(file, follow_symlinks=follows)))
-    except OSError as failure:
-        if failure.errno != errno.ENOTSUP:
-            raise
-        return {}
-    own = (name for name in names if not name.startswith(_OF_THE_MACHINE))
-    return {name: os.getxattr(file, name, follow_symlinks=follows) for name in own}
-
-
-def _holes(file: int, size: int) -> bytes:
-    try:
-        return holes_between(_data_ranges(file, size), size)
-    except ValueError as fault:
-        raise OSError(errno.EFBIG, str(fault)) from None
 
 
 def _data_ranges(file: int, size: int) -> Iterator[Range]:

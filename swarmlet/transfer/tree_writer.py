@@ -8,7 +8,7 @@ import os
 import stat
 from collections import Counter
 from collections.abc import Iterable
-from typing import IO, Final
+from typing import Final
 
 from swarmlet.system.private_files import release_pages, sync_file_system
 from swarmlet.transfer.holes import data_ranges
@@ -22,6 +22,8 @@ _ACCESS_LISTS: Final = (b"system.posix_acl_access", b"system.posix_acl_default")
 _CAPABILITIES: Final = b"security.capability"
 _AS_OWNER: Final = stat.S_ISUID | stat.S_ISGID
 _SHOWN: Final = 120
+_NEW_FILE: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL
+_FILE, _DIRECTORY, _SYMLINK = EntryKind.FILE, EntryKind.DIRECTORY, EntryKind.SYMLINK
 #: The disk begins to write a large file after each of so many chunks.
 _CHUNKS_AT_A_TIME: Final = 8
 
@@ -47,9 +49,11 @@ def write_directory(items: Iterable[Item], path: str, user: int | None = None) -
     """
     writer, folders = _Writer(os.fsencode(path), user), []
     for item in items:
-        if not writer.create(item):
-            continue
-        if item.entry.kind is EntryKind.DIRECTORY:
+        if item.entry.kind is _FILE:
+            writer.write_file(item)
+        elif not writer.create(item.entry):
+            pass
+        elif item.entry.kind is EntryKind.DIRECTORY:
             folders.append(item.entry)
         elif item.entry.kind is not EntryKind.HARD_LINK:
             writer.describe(item.entry)
@@ -64,8 +68,8 @@ class _Writer:
     """Writes the files of one tree."""
 
     def __init__(self, root: bytes, user: int | None) -> None:
-        self._root = root
-        self._user = user
+        self._root = root + b"/"
+        self._user, self._own_uid = user, os.geteuid()
         self._left_out = set[bytes]()
         self._counts = Counter[str]()
         self._examples: dict[str, bytes] = {}
@@ -82,11 +86,20 @@ class _Writer:
         self._examples.setdefault(what, entry.path)
 
     def _path_of(self, path: bytes) -> bytes:
-        return os.path.join(self._root, path)  # noqa: PTH118 - bytes
+        return self._root + path
 
-    def create(self, item: Item) -> bool:
-        """Create a file with its content; return false if it cannot be made here."""
-        entry, target = item.entry, self._path_of(item.entry.path)
+    def write_file(self, item: Item) -> None:
+        """Create a regular file with its content, and describe it."""
+        file = os.open(self._root + item.entry.path, _NEW_FILE, 0o600)
+        try:
+            _fill(file, item)
+            self.describe(item.entry, file)
+        finally:
+            os.close(file)
+
+    def create(self, entry: Entry) -> bool:
+        """Create an entry that is no regular file; return false if it cannot be made here."""
+        target = self._path_of(entry.path)
         match entry.kind:
             case EntryKind.DIRECTORY if not entry.path:
                 os.makedirs(target, 0o700, exist_ok=True)  # noqa: PTH103 - bytes
@@ -95,9 +108,6 @@ class _Writer:
                         os.removexattr(target, name)
             case EntryKind.DIRECTORY:
                 os.mkdir(target, 0o700)  # noqa: PTH102 - bytes
-            case EntryKind.FILE:
-                with open(target, "xb", opener=_private) as file:
-                    _fill(file, item)
             case EntryKind.SYMLINK:
                 os.symlink(entry.link, target)  # noqa: PTH211 - bytes
             case EntryKind.HARD_LINK if entry.link not in self._left_out:
@@ -108,32 +118,37 @@ class _Writer:
                 return False
         return True
 
-    def describe(self, entry: Entry) -> None:
-        """Give a file its attributes, mode, owner and time, in an order that needs the fewest rights."""
-        target, is_link = self._path_of(entry.path), entry.kind is EntryKind.SYMLINK
-        late = 0 if entry.kind is EntryKind.DIRECTORY else entry.mode & _AS_OWNER
-        # An access list may take the right to set others.
-        names = sorted(entry.attributes.keys() - {_CAPABILITIES}, key=_ACCESS_LISTS.__contains__)
-        refused = [name for name in names if not _set_attribute(target, name, entry)]
+    def describe(self, entry: Entry, file: int | None = None) -> None:
+        """Give a file its attributes, mode, owner and time, in an order that needs the fewest rights.
+
+        ``file`` is its descriptor, if it is open.
+        """
+        target, is_open = self._path_of(entry.path) if file is None else file, file is not None
+        is_link, mode, time = entry.kind is _SYMLINK, entry.mode, entry.mtime_ns
+        late = 0 if entry.kind is _DIRECTORY else mode & _AS_OWNER
+        refused = _set_attributes(target, entry) if entry.attributes else []
         if not is_link:
-            os.chmod(target, entry.mode & ~late)  # noqa: PTH101 - bytes
-        is_owned = self._set_owner(target, entry)
-        if late and is_owned and not is_link:
-            os.chmod(target, entry.mode)  # noqa: PTH101 - bytes
+            os.chmod(target, mode & ~late)  # noqa: PTH101 - bytes
+        if self._set_owner(target, entry) and late and not is_link:
+            os.chmod(target, mode)  # noqa: PTH101 - bytes
         # A process must not get rights on its machine from a file that another machine sent.
         has_rights = _CAPABILITIES in entry.attributes
         if has_rights and not (self._user is None and _set_attribute(target, _CAPABILITIES, entry)):
             refused.append(_CAPABILITIES)
-        with contextlib.suppress(OverflowError):  # a 32-bit time
-            os.utime(target, ns=(entry.mtime_ns, entry.mtime_ns), follow_symlinks=False)
-        self._compare(entry, os.lstat(target), refused)
+        try:  # noqa: SIM105 - that takes as long as the call
+            os.utime(
+                target, ns=(time, time), follow_symlinks=is_open
+            )  # Python refuses a descriptor otherwise
+        except OverflowError:  # a 32-bit time
+            pass
+        self._compare(entry, os.stat(target, follow_symlinks=is_open), refused)  # noqa: PTH116 - bytes
 
-    def _set_owner(self, target: bytes, entry: Entry) -> bool:
+    def _set_owner(self, target: bytes | int, entry: Entry) -> bool:
         """Set the owner; return false if the file stays root's, though it should not."""
         uid, gid = (entry.uid, entry.gid) if self._user is None else (self._user, self._user)
         try:
-            if self._user != os.geteuid():
-                os.chown(target, uid, gid, follow_symlinks=False)
+            if self._user != self._own_uid:
+                os.chown(target, uid, gid, follow_symlinks=isinstance(target, int))
         except OSError as failure:
             if self._user is not None:  # without other users, replicas run as this process does
                 return False
@@ -143,34 +158,32 @@ class _Writer:
         return True
 
     def _compare(self, entry: Entry, status: os.stat_result, refused: list[bytes]) -> None:
-        if any(name in _ACCESS_LISTS for name in refused):
+        if refused and any(name in _ACCESS_LISTS for name in refused):
             self._lose("the ACL", entry)
-        if any(name not in _ACCESS_LISTS for name in refused):
+        if refused and any(name not in _ACCESS_LISTS for name in refused):
             self._lose("the extended attributes", entry)
-        if entry.kind is not EntryKind.SYMLINK and stat.S_IMODE(status.st_mode) != entry.mode:
+        if entry.kind is not _SYMLINK and stat.S_IMODE(status.st_mode) != entry.mode:
             self._lose("the permissions", entry)
         if status.st_mtime_ns // 1_000_000_000 != entry.mtime:  # some file systems keep no fractions
             self._lose("the modification time", entry)
 
 
-def _private(path: str | bytes, flags: int) -> int:
-    return os.open(path, flags, 0o600)
-
-
-def _fill(file: IO[bytes], item: Item) -> None:
+def _fill(file: int, item: Item) -> None:
     """Write the content of a file between its holes."""
-    ranges, left = data_ranges(item.entry), 0
+    entry, offset = item.entry, 0
+    ranges, left = (data_ranges(entry), 0) if entry.holes else (iter(()), entry.size)
     for count, data in enumerate(item.content() if item.content else (), 1):
-        rest = memoryview(data)
+        rest: bytes | memoryview = data
         while rest:
             if not left:
                 offset, left = next(ranges)
-                file.seek(offset)
-            written = file.write(rest[:left])
-            rest, left = rest[written:], left - written
+            written = os.pwrite(file, rest[:left], offset)
+            offset, left = offset + written, left - written
+            rest = memoryview(rest)[written:] if written < len(rest) else b""
         if count % _CHUNKS_AT_A_TIME == 0:
             release_pages(file)
-    file.truncate(item.entry.size)
+    if offset != entry.size:
+        os.ftruncate(file, entry.size)
 
 
 def _make_special(entry: Entry, target: bytes) -> bool:
@@ -186,9 +199,16 @@ def _make_special(entry: Entry, target: bytes) -> bool:
     return True
 
 
-def _set_attribute(target: bytes, name: bytes, entry: Entry) -> bool:
+def _set_attributes(target: bytes | int, entry: Entry) -> list[bytes]:
+    """Set the attributes of a file except its capabilities; return the names that were refused."""
+    # An access list may take the right to set others.
+    names = sorted(entry.attributes.keys() - {_CAPABILITIES}, key=_ACCESS_LISTS.__contains__)
+    return [name for name in names if not _set_attribute(target, name, entry)]
+
+
+def _set_attribute(target: bytes | int, name: bytes, entry: Entry) -> bool:
     try:
-        os.setxattr(target, name, entry.attributes[name], follow_symlinks=False)
+        os.setxattr(target, name, entry.attributes[name], follow_symlinks=isinstance(target, int))
     except OSError:
         return False
     return True

@@ -54,6 +54,7 @@ mod starter;
 mod streams;
 pub mod sys;
 mod time;
+pub mod tree;
 mod user;
 mod userns;
 mod view;

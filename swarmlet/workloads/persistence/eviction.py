@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
+from swarmlet import _native
 from swarmlet.errors import Code, error
 from swarmlet.workloads.limits import STORAGE_KEY, Limits
 
@@ -98,17 +99,12 @@ def used(directory: Path) -> int:
 
 def used_below(directory: Path) -> int:
     """Return the bytes on disk of all files below a directory; links are not followed."""
-    used = count = 0
-    pending = [str(directory)]
-    while pending and count < _MEASURED_MOST:
-        with contextlib.suppress(OSError), os.scandir(pending.pop()) as entries:
-            for entry in entries:
-                count += 1
-                with contextlib.suppress(OSError):
-                    used += entry.stat(follow_symlinks=False).st_blocks * 512
-                    if entry.is_dir(follow_symlinks=False):
-                        pending.append(entry.path)
-    return used
+    return measure_below(directory)[0]
+
+
+def measure_below(directory: Path | str) -> tuple[int, int]:
+    """Return the bytes on disk of all files below a directory, and about the bytes of their content."""
+    return _native.measure_tree(str(directory), _MEASURED_MOST)
 
 
 def fit(directory: Path, limit: int, needed: Collection[str]) -> int:

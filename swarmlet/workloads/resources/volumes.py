@@ -30,7 +30,7 @@ from swarmlet.model.volume_paths import SINGLE_FILE, declared_volumes
 from swarmlet.model.volumes import Kept, Key, Verified, describe_other_kind, key_of, name_folder_volume
 from swarmlet.model.workload import Assignment, WorkloadSpec
 from swarmlet.workloads.driver_protocol import Job, NotYetError
-from swarmlet.workloads.persistence.eviction import used_below
+from swarmlet.workloads.persistence.eviction import measure_below
 from swarmlet.workloads.persistence.unfinished_copies import spare_volumes
 from swarmlet.workloads.persistence.volume_notes import About, Notes, directory_name
 from swarmlet.workloads.resources.grants import Grant, HostPath
@@ -173,6 +173,8 @@ class Volumes:
         self._lost: set[Key] = set()
         self._read: dict[Key, About] | None = None
         self._sizes: dict[Key, int] = {}
+        #: The bytes in the files of each volume of processes, as last counted; small files take more room.
+        self.content_sizes: dict[Key, int] = {}
         self._in_engine: dict[Key, int] = {}
         #: Held while a volume gets its first content.
         self._beginning: defaultdict[Key, asyncio.Lock] = defaultdict(asyncio.Lock)
@@ -454,7 +456,7 @@ class Volumes:
             raise error(
                 Code.DATA_DIR_UNWRITABLE, path=str(self._place(key)), detail="some files could not be removed"
             )
-        for entries in (self._known, self._sizes, self._in_engine):
+        for entries in (self._known, self._sizes, self.content_sizes, self._in_engine):
             entries.pop(key, None)
         self._lost.discard(key)
 
@@ -591,7 +593,7 @@ class Volumes:
         for key in list(self._known):
             if key in self._lost:  # its last size stays known
                 continue
-            self._sizes[key] = used_below(self._place(key) / _DATA)
+            self._sizes[key], self.content_sizes[key] = measure_below(self._place(key) / _DATA)
             name = users.get(key, FREE + directory_name(key))
             totals[name] = totals.get(name, 0) + self._size(key)
         return totals

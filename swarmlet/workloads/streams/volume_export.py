@@ -99,7 +99,9 @@ class Exporter:
                 await self._volumes.measure(_MEASURE_S)
             volumes = await readers.enter_async_context(self._readers(target.owners))
             volumes += await readers.enter_async_context(self._folder_readers(target.owners))
-            export = _Export(Sender(channel, target.source, known), channel, volumes, self._size(volumes))
+            content = await self._measure_content(volumes) if target.passes is Passes.ALL else None
+            sender = Sender(channel, target.source, known)
+            export = _Export(sender, channel, volumes, self._size(volumes), content)
             await export.begin_pass()  # a receiver without room refuses before anything runs
             await self._run_commands(target.commands)
             if target.passes is Passes.AHEAD or (target.passes is Passes.ALL and self._users(volumes)):
@@ -125,6 +127,18 @@ class Exporter:
     def _size(self, volumes: Sequence[_Volume]) -> int:
         keys = {volume.key for volume in volumes}
         return sum(kept.size for kept in self._volumes.kept() if kept.key in keys)
+
+    async def _measure_content(self, volumes: Sequence[_Volume]) -> int:
+        """Return about the bytes in the files of some volumes, towards which the progress counts."""
+        total = 0
+        for volume in volumes:
+            stored, content = self._volumes.stored(volume.key), None
+            if stored and stored.engine:
+                content = await self._copies().measure_content(stored.engine)
+            elif stored:
+                content = self._volumes.content_sizes.get(volume.key)
+            total += self._size([volume]) if content is None else content
+        return total
 
     @contextlib.asynccontextmanager
     async def _readers(self, owners: Sequence[Owner]) -> AsyncIterator[list[_Volume]]:
@@ -248,17 +262,19 @@ def _last_lines(printed: str) -> str:
 class _Export:
     """The passes of one export, each on a thread."""
 
-    def __init__(self, sender: Sender, channel: Channel, volumes: Sequence[_Volume], size: int) -> None:
+    def __init__(
+        self, sender: Sender, channel: Channel, volumes: Sequence[_Volume], size: int, content: int | None
+    ) -> None:
         self.sender = sender
         self._channel = channel
         self._volumes = volumes
-        self._size = size
+        self._size, self._content = size, content
 
     async def do(self, work: Callable[[], None]) -> None:
         await in_thread(work, self._channel.abort)
 
     async def begin_pass(self) -> None:
-        await self.do(partial(self.sender.begin_pass, self._size))
+        await self.do(partial(self.sender.begin_pass, self._size, self._content))
 
     async def send_ahead(self) -> None:
         """Send the content, and again what changed meanwhile, while that gets less."""

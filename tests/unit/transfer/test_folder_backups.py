@@ -24,7 +24,7 @@ from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.messages import CHUNK
 from swarmlet.transfer.receiver import receive
 from swarmlet.transfer.sender import Sender
-from swarmlet.transfer.staging import staging
+from swarmlet.transfer.staging import Contents, staging
 from swarmlet.transfer.tree_reader import directory_items
 from swarmlet.workloads.persistence.verified_backups import VerifiedBackups
 from swarmlet.workloads.streams import folder_backups
@@ -162,17 +162,17 @@ def test_a_backup_that_reads_back_wrong_gets_no_name_and_deletes_none(
 ) -> None:
     _, path = back_up(volume, folder, 1)
     send_volume(volume, folder)
-    right = archive.member_bytes
-    if fault == "disk":
-        monkeypatch.setattr(os, "fsync", lambda file: os.pwrite(file, b"?", 3 * CHUNK))
+    right = Contents.of
+    if fault == "disk":  # in the padding of the manifest
+        monkeypatch.setattr(os, "fsync", lambda file: os.pwrite(file, b"?", 1023))
     else:  # its own checksum is right then
 
-        def wrong(entry, root, content):
-            return right(entry, root, (data.replace(b"small", b"smell") for data in content))
+        def wrong(contents, entry):
+            return (data.replace(b"small", b"smell") for data in right(contents, entry))
 
-        monkeypatch.setattr(archive, "member_bytes", wrong)
+        monkeypatch.setattr(Contents, "of", wrong)
     with pytest.raises(
-        SwarmletError, match=r"failed after it was written: (the checksum does not match|'note' .* differs)"
+        SwarmletError, match=r"failed after it was written: (the checksum does not match|'.*/note' differs)"
     ):
         write(folder, 2, keep=1)
     assert [*folder.glob("*.tar")] == [path]

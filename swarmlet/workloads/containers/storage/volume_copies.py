@@ -25,6 +25,7 @@ from swarmlet.transfer.tree_writer import OwnerError
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.storage.volumes import EngineVolumes, ask_engine
 from swarmlet.workloads.persistence import unfinished_copies
+from swarmlet.workloads.persistence.eviction import measure_below
 
 
 class Pass(Protocol):
@@ -79,6 +80,12 @@ class VolumeCopies:
                 reader = await running.enter_async_context(self._copier(mounts, writes=False))
                 passes |= {name: partial(reader.items, number) for number, name in enumerate(mounts)}
             yield passes
+
+    async def measure_content(self, name: str) -> int | None:
+        """Return about the bytes in the files of a volume; ``None`` if this agent cannot read them itself."""
+        found = await ask_engine(self._engine, "GET", f"/volumes/{quote(name)}")
+        place = found and await own_directory(self._engine, found)
+        return (await asyncio.to_thread(measure_below, place))[1] if place else None
 
     @contextlib.asynccontextmanager
     async def folder_reader(self, key: Key, path: str) -> AsyncIterator[Pass]:
