@@ -214,6 +214,7 @@ class Owner(msgspec.Struct, frozen=True, omit_defaults=True):
 class Passes(enum.StrEnum):
     """The passes of an export."""
 
+    DRAFT = "draft"  # content and entries as they are found, while the replicas run
     AHEAD = "ahead"  # only content, while the replicas run
     LAST = "last"  # all that is there at one moment, after the content was sent ahead
     ALL = "all"
@@ -252,6 +253,18 @@ class ReceiveTarget(StreamTarget, frozen=True, tag="receive"):
     similar: tuple[Owner, ...] = ()
     ahead: Ahead | None = None
     origin: Origin = NO_ORIGIN
+
+
+class DraftTarget(StreamTarget, frozen=True, tag="draft"):
+    """Writes the received trees of ``source`` as far as there is room, and replaces no volume.
+
+    An :class:`InstallTarget` for the same ``owners`` then writes only what a later listing changes. Without
+    owners the draft is removed. The answer is one :class:`Installed`, and then the end.
+    """
+
+    name: str
+    source: str = ""
+    owners: tuple[Owner, ...] = ()
 
 
 class InstallTarget(StreamTarget, frozen=True, tag="install"):
@@ -414,6 +427,7 @@ class FoldersCopied(msgspec.Struct, frozen=True, omit_defaults=True):
 TransferTarget = (
     ExportTarget
     | ReceiveTarget
+    | DraftTarget
     | InstallTarget
     | ArchiveTarget
     | FetchTarget

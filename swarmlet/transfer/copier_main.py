@@ -14,6 +14,7 @@ from typing import IO, Final
 import msgspec
 
 from swarmlet.model.folder_listing import Found, Listed
+from swarmlet.transfer.listing_changes import Stale
 from swarmlet.transfer.messages import LENGTH, MOST_BYTES, Chunk, Entry, EntryKind, Message, packed
 from swarmlet.transfer.tree_editor import examine, exchange
 from swarmlet.transfer.tree_merge import MOST_CONFLICTS, Overlaid, conflicts, merge, overlay
@@ -43,9 +44,10 @@ class Changed(Message, frozen=True, tag="changed"):
 
 
 class Write(Message, frozen=True, tag="write"):
-    """Precedes the entries for an empty directory."""
+    """Precedes the entries for an empty directory, or with ``stale`` the changes to one that was written."""
 
     path: str
+    stale: Stale | None = None
 
 
 class Examine(Message, frozen=True, tag="examine"):
@@ -191,8 +193,8 @@ def _answer(request: _Any, source: IO[bytes], sink: IO[bytes]) -> None:
             send_items(sink.write, directory_items(path, in_use=in_use, covered=covered))
         case FindChange(path):
             sink.write(packed(Changed(_find_change_ns(path) // 1_000_000)))
-        case Write(path):
-            sink.write(packed(End(write_directory(received_items(source.read), path))))
+        case Write(path, stale):
+            sink.write(packed(End(write_directory(received_items(source.read), path, stale=stale))))
         case Overlay(path, replaces, deletes):
             result = overlay(received_items(source.read), path, replaces=replaces, deletes=deletes)
             sink.write(packed(Overlain(result)))

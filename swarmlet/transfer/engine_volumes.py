@@ -38,6 +38,7 @@ from swarmlet.transfer.copier_main import (
     received_items,
     send_items,
 )
+from swarmlet.transfer.listing_changes import Stale
 from swarmlet.transfer.messages import CHUNK, Chunk, packed
 from swarmlet.transfer.tree_merge import Overlaid
 from swarmlet.transfer.tree_reader import ChangedError, Item
@@ -95,9 +96,9 @@ class Copier:
         for item in self._unread:  # noqa: UP028 - that would close it with this iterator
             yield item
 
-    def write(self, mount: int, items: Iterable[Item]) -> tuple[str, ...]:
-        """Write a tree into an empty mount; return what was not kept."""
-        self._send_tree(Write(f"{_MOUNTS}/{mount}"), items)
+    def write(self, mount: int, items: Iterable[Item], stale: Stale | None = None) -> tuple[str, ...]:
+        """Write a tree into an empty mount, or with ``stale`` its changes; return what was not kept."""
+        self._send_tree(Write(f"{_MOUNTS}/{mount}", stale), items)
         return self.answer()
 
     def overlay(self, mount: int, items: Iterable[Item], *, replaces: bool, deletes: bool) -> Overlaid:

@@ -115,7 +115,10 @@ class Sender:
                 for data in item.content():
                     self._send_chunk(data, entry.chunks)
             else:
-                entry = replace(entry, chunks=self._send_content(item.content, item.stamp))
+                stamp = (
+                    item.stamp if entry.size >= SMALL else None
+                )  # remembering would cost more than it saves
+                entry = replace(entry, chunks=self._send_content(item.content, stamp))
             if lists:
                 self._gathered.append(packed(entry))
             if entry.size >= SMALL or not count % _GATHERED_FILES:
@@ -127,7 +130,7 @@ class Sender:
         known = None if stamp is None else self._known.get(stamp)
         if known is not None and all(map(self._have.has, split(known))):
             return known
-        before, digests = self.read, bytearray()
+        digests = bytearray()
         for data in content():
             if self._first_place is None or _is_zeros(data):  # receivers know zeros by their digest
                 digest = digest_of(data)
@@ -135,7 +138,7 @@ class Sender:
                 digest = label_of(self._first_place + self.read, data)
             self._send_chunk(data, digest)
             digests += digest
-        if stamp is not None and self.read - before >= SMALL:  # others are cheap to read again
+        if stamp is not None:
             self._known[stamp] = bytes(digests)
         return bytes(digests)
 

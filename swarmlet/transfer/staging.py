@@ -280,6 +280,10 @@ class Staging:
             with file:
                 yield from read_listing(file.read)
 
+    def rename_listing(self, source: str, other: str) -> None:
+        """Make the listing of one sender that of another; raise ``OSError`` if there is none."""
+        self.rename(listing_name(source), listing_name(other))
+
     def contents(self, sources: Iterable[str]) -> Contents:
         """Return a reader for the content of all entries that some senders listed, in their order.
 

@@ -12,6 +12,7 @@ from typing import Final
 
 from swarmlet.system.private_files import release_pages, sync_file_system
 from swarmlet.transfer.holes import data_ranges
+from swarmlet.transfer.listing_changes import Stale
 from swarmlet.transfer.messages import Entry, EntryKind
 from swarmlet.transfer.tree_reader import KINDS, Item
 
@@ -32,13 +33,16 @@ class OwnerError(Exception):
     """This machine has no such user or group; the text is ``UID:GID``."""
 
 
-def write_directory(items: Iterable[Item], path: str, user: int | None = None) -> tuple[str, ...]:
+def write_directory(
+    items: Iterable[Item], path: str, user: int | None = None, stale: Stale | None = None
+) -> tuple[str, ...]:
     """Write a tree into the empty or new directory ``path``; it is on the disk when this returns.
 
     Args:
         items: The entries, which ``listing.py`` has checked.
         path: The directory.
         user: The owner of all files; without it each keeps its own.
+        stale: What is in the way, if the directory has a tree already and ``items`` are its changes.
 
     Returns:
         What was not kept, each kind with its count and an example.
@@ -48,6 +52,8 @@ def write_directory(items: Iterable[Item], path: str, user: int | None = None) -
         OwnerError: A file cannot get its owner.
     """
     writer, folders = _Writer(os.fsencode(path), user), []
+    if stale is not None:
+        writer.clear(stale)
     for item in items:
         if item.entry.kind is _FILE:
             writer.write_file(item)
@@ -71,6 +77,8 @@ class _Writer:
         self._root = root + b"/"
         self._user, self._own_uid = user, os.geteuid()
         self._left_out = set[bytes]()
+        #: The directories that are there already.
+        self._present = set[bytes]()
         self._counts = Counter[str]()
         self._examples: dict[str, bytes] = {}
 
@@ -88,6 +96,22 @@ class _Writer:
     def _path_of(self, path: bytes) -> bytes:
         return self._root + path
 
+    def clear(self, stale: Stale) -> None:
+        """Remove the entries that are in the way, and make directories that change as new ones are."""
+        for entry in stale.opened:
+            target = self._path_of(entry.path)
+            os.chmod(target, 0o700)  # noqa: PTH101 - bytes
+            for name in entry.attributes:
+                try:
+                    os.removexattr(target, name, follow_symlinks=False)
+                except OSError as failure:
+                    if failure.errno != errno.ENODATA:
+                        raise
+            self._present.add(entry.path)
+        for entry in stale.removed:
+            (os.rmdir if entry.kind is _DIRECTORY else os.unlink)(self._path_of(entry.path))
+            self._present.discard(entry.path)
+
     def write_file(self, item: Item) -> None:
         """Create a regular file with its content, and describe it."""
         file = os.open(self._root + item.entry.path, _NEW_FILE, 0o600)
@@ -101,6 +125,8 @@ class _Writer:
         """Create an entry that is no regular file; return false if it cannot be made here."""
         target = self._path_of(entry.path)
         match entry.kind:
+            case EntryKind.DIRECTORY if entry.path in self._present:
+                pass
             case EntryKind.DIRECTORY if not entry.path:
                 os.makedirs(target, 0o700, exist_ok=True)  # noqa: PTH103 - bytes
                 for name in _ACCESS_LISTS:  # those of its parent

@@ -1,8 +1,8 @@
 """Moves replicas to another node with their volumes, and back if they do not get well there.
 
-The content goes ahead while they run. They then stop, the rest follows, and one command makes the new node
-theirs. The earlier volumes are removed once they are well, on a node that still answers and has an exact
-copy. The way back takes what they wrote meanwhile. A new leader goes on from that command.
+The volumes are copied and written while they run. They then stop, what changed follows, and one command makes
+the new node theirs. The earlier volumes are removed once they are well, on a node that still answers and has
+an exact copy. The way back takes what they wrote meanwhile. A new leader goes on from that command.
 """
 
 from __future__ import annotations
@@ -26,7 +26,9 @@ from swarmlet.coordinator.transfers.move_plans import Unit, unit_of
 from swarmlet.coordinator.transfers.steps import Replica, Steps
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_targets import (
+    DraftTarget,
     ExportTarget,
+    Installed,
     InstallTarget,
     MarkTarget,
     Passes,
@@ -47,6 +49,8 @@ from swarmlet.model.workload import ends_by_itself
 _RUNNING_S, _STOPPED_S = 300.0, 30.0
 #: Seconds in which the scheduler places a replica that fits.
 _PLACE_S: Final = 30.0
+#: Seconds to wait for the removal of a draft.
+_DROP_S: Final = 5.0
 #: Failures for which trying again does not help.
 _WITH_ADVICE: Final = frozenset({Code.COPY_NOT_EXACT, Code.IMAGE_DIFFERS})
 
@@ -105,6 +109,7 @@ class Move:
         self._unit = unit = Unit(move.name, members, self._source, move.resting)
         # The same replicas have the same transfer, so that a later move goes on with an interrupted one.
         self._transfer = "move-" + sha256_hex(repr(unit.replicas).encode())[:16]
+        self._has_draft = False
 
     async def run(self) -> None:
         """Carry the move out.
@@ -121,11 +126,15 @@ class Move:
             epochs = tuple(((one.workload_id, one.replica), one.epoch) for one in well)
             self._plan = replace(self._plan, epochs=epochs)
             await self._exchange(source, target)
+            self._has_draft = False
         except SwarmletError as failure:
             refusal = self._failed(failure.what, f"it stays on {source.name}, with its data")
             if failure.code in _WITH_ADVICE:
                 refusal.fields["instead"] = failure.next
             raise refusal from failure
+        finally:
+            if self._has_draft:
+                await self._drop_draft()
         await self._judge()
 
     async def resume(self) -> None:
@@ -189,6 +198,8 @@ class Move:
         size = sum(volume.size for volume in self._volumes_on(self._source))
         about = f" (about {amount(size)})" if size else ""
         self._job.report(f"copying the data of {unit.name}{about} to {target.name} while it keeps running")
+        if any(map(is_live, self._steps.records(unit.replicas))):
+            await self._write_draft()
         await self._copy(self._source, target, Passes.AHEAD, _RUNNING_S)
         first, number = unit.members[0]
         current = self._cluster.workloads.get(first.workload_id)
@@ -207,6 +218,20 @@ class Move:
                     " different image; to update it, use  deploy --pull"
                 )
             )
+
+    async def _write_draft(self) -> None:
+        """Let the target write the volumes as they are now, so that it later writes only their changes."""
+        await self._copy(self._source, self._target, Passes.DRAFT, _RUNNING_S)
+        self._has_draft = True
+        with contextlib.suppress(SwarmletError):  # the move does not depend on it
+            draft = DraftTarget(self._transfer, VOLUMES, self._unit.owners)
+            await self._steps.ask(self._target.node_uid, draft, Installed)
+
+    async def _drop_draft(self) -> None:
+        """Free the room of a draft that is not needed; a silent target does that after a day."""
+        with contextlib.suppress(SwarmletError, TimeoutError):
+            async with asyncio.timeout(_DROP_S):
+                await self._steps.ask(self._target.node_uid, DraftTarget(self._transfer), Installed)
 
     async def _copy(self, source: NodeRecord, target: NodeRecord, passes: Passes, patience_s: float) -> None:
         owners = self._unit.owners

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import contextlib
+import fcntl
 import os
 import threading
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
@@ -49,6 +51,30 @@ def remove_later(transfer: str) -> None:
     threading.Thread(target=_remove, args=(used,), name="removal", daemon=True).start()
 
 
+@contextlib.contextmanager
+def holding_draft(transfer: str) -> Iterator[str]:
+    """Yield a new directory beside that of a transfer, which no sweep removes before the block ends."""
+    folder = f"{transfer}.{os.urandom(4).hex()}.draft"
+    Path(folder).mkdir(0o700)
+    try:
+        with _locking(Path(folder)):
+            yield folder
+    finally:
+        with contextlib.suppress(OSError):
+            remove_later(folder)
+
+
+@contextlib.contextmanager
+def _locking(folder: Path) -> Iterator[None]:
+    """Hold the lock of a directory during a block; raise ``BlockingIOError`` if it is held."""
+    handle = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        yield
+    finally:
+        os.close(handle)
+
+
 def _remove(used: Path) -> None:
     with contextlib.suppress(OSError):
         _native.remove_tree(str(used))
@@ -74,5 +100,8 @@ def sweep(data_dir: str) -> None:
     with contextlib.suppress(OSError):
         for transfer in _directory(data_dir).iterdir():
             is_old = transfer.suffix != _SPARE and transfer.stat().st_mtime < time.time() - KEPT_S
-            if transfer.suffix == ".used" or is_old:
+            if transfer.suffix == ".draft" and is_old:
+                with contextlib.suppress(BlockingIOError), _locking(transfer):  # an earlier agent left it
+                    _native.remove_tree(str(transfer))
+            elif transfer.suffix == ".used" or is_old:
                 _native.remove_tree(str(transfer))

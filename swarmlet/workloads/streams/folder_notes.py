@@ -27,7 +27,7 @@ def without_note(items: Iterable[Item], note: bytearray) -> Iterator[Item]:
     """Yield the entries of a tree but its note, whose content goes into ``note``."""
     for item in items:
         entry = item.entry
-        is_note = (entry.path, entry.kind, entry.mtime) == (_NAME, EntryKind.FILE, 0)
+        is_note = entry.path == _NAME and (entry.kind, entry.mtime) == (EntryKind.FILE, 0)
         if is_note and item.content and entry.size <= _MOST_BYTES:
             note[:] = b"".join(item.content())
         else:

@@ -23,6 +23,7 @@ from swarmlet.link.stream_targets import (
     BackupFileTarget,
     BackupPartTarget,
     BackupsTarget,
+    DraftTarget,
     ExportTarget,
     FetchTarget,
     FolderCopiesTarget,
@@ -46,7 +47,7 @@ from swarmlet.transfer.arriving import Arriving
 from swarmlet.transfer.basis import backup_staging
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.receiver import receive
-from swarmlet.transfer.staging import staging, unwritable
+from swarmlet.transfer.staging import Staging, staging, unwritable
 from swarmlet.transfer.threads import in_thread
 from swarmlet.workloads.containers.storage.volume_copies import VolumeCopies
 from swarmlet.workloads.driver_protocol import Replicas, Settings
@@ -56,6 +57,7 @@ from swarmlet.workloads.resources.folders import FolderProvider
 from swarmlet.workloads.resources.grants import HostPath
 from swarmlet.workloads.resources.volumes import Volumes
 from swarmlet.workloads.streams import folder_backups, own_backups
+from swarmlet.workloads.streams.drafts import Draft
 from swarmlet.workloads.streams.volume_export import Exporter
 from swarmlet.workloads.streams.volume_install import Installer
 from swarmlet.workloads.streams.writing_ahead import AheadByName, WritingAhead
@@ -85,7 +87,7 @@ class Transfers:
         self._reader = folder_backups.BackupReader(self._verified, settings.node.cluster_id)
         #: The bytes so far and of all, for each receiver and each check that is under way.
         self._progress: dict[str, tuple[int, int]] = {}
-        self._ahead = AheadByName()
+        self._ahead, self._drafts = AheadByName[WritingAhead](), AheadByName[Draft]()
         #: The last restore with each name.
         self._restores: dict[str, tuple[InstallTarget, asyncio.Future[Installed]]] = {}
         self._tidying: asyncio.Future[None] | None = None
@@ -113,6 +115,8 @@ class Transfers:
             case ReceiveTarget(folder=""):
                 path = await self._staging_path(target.name)
                 await self._ahead.drop(target.name, target.ahead.owners if target.ahead else ())
+                if target.ahead:
+                    await self._drafts.drop(target.name, target.ahead.owners)
                 if target.similar:
                     similar = ExportTarget(target.similar, "", Passes.AHEAD)
                     await self._copy_here(similar, partial(self._receive, target.name, path))
@@ -134,6 +138,7 @@ class Transfers:
         target: BackupsTarget
         | ProgressTarget
         | ArchiveTarget
+        | DraftTarget
         | InstallTarget
         | MarkTarget
         | ForgetTarget
@@ -155,6 +160,8 @@ class Transfers:
                 return await self._installer.copy_into(folders)
             case InstallTarget():
                 return await self._install_once(target)
+            case DraftTarget():
+                await self._write_draft(target)
             case ForgetTarget():
                 await asyncio.to_thread(
                     lambda: own_backups.forget(self._lent_path(BEFORE_DEPLOY), target.app)
@@ -286,6 +293,16 @@ class Transfers:
             )
         return [*filter(None, ends)]
 
+    async def _write_draft(self, target: DraftTarget) -> None:
+        path = await self._staging_path(target.name)
+        await self._ahead.drop(target.name, target.owners)
+        await self._drafts.drop(target.name, target.owners)
+        if target.owners:
+            with contextlib.ExitStack() as opened:
+                staged = await in_thread(partial(opened.enter_context, staging(path)))
+                self._drafts.add(target.name, draft := Draft(self._installer, target))
+                await draft.write(staged)
+
     async def _install_once(self, target: InstallTarget) -> Installed:
         """Install a restore even if its coordinator goes away, and give the next one the same answer."""
         if not target.used_ms:
@@ -304,11 +321,19 @@ class Transfers:
             losses = await self._installer.put_in_place(written, target)
             return Installed(self._volumes.kept(), losses)
         with contextlib.ExitStack() as opened:
+            if not target.owners:
+                await self._drafts.drop(target.name)  # its writing has the lock of the directory
             staged = await in_thread(partial(opened.enter_context, staging(path)))
-            installed = await self._installer.install(target, staged) if target.owners else None
+            installed = await self._install_staged(target, staged) if target.owners else None
             is_large = target.owners and staged.size > _QUICKLY_REMOVED  # the application waits to start
             await in_thread(partial(unfinished_copies.remove_later, path) if is_large else staged.discard)
         return installed or Installed(self._volumes.kept())
+
+    async def _install_staged(self, target: InstallTarget, staged: Staging) -> Installed:
+        if (draft := self._drafts.take(target.name)) and await draft.install(target, staged):
+            return Installed(self._volumes.kept())
+        await self._drafts.drop(target.name, target.owners)
+        return await self._installer.install(target, staged)
 
     async def _mark(self, target: MarkTarget) -> None:
         for volume in self._volumes.kept():

@@ -93,7 +93,7 @@ class Exporter:
             for workload in workloads:
                 await readers.enter_async_context(self._turn(workload))
             known = self._ahead.pop(workloads, {})
-            if target.passes is Passes.AHEAD:
+            if target.passes in {Passes.DRAFT, Passes.AHEAD}:
                 self._ahead[workloads] = known
             if target.passes is not Passes.LAST:
                 await self._volumes.measure(_MEASURE_S)
@@ -106,7 +106,9 @@ class Exporter:
             await self._run_commands(target.commands)
             if target.passes is Passes.AHEAD or (target.passes is Passes.ALL and self._users(volumes)):
                 await export.send_ahead()
-            if target.passes is not Passes.AHEAD:
+            if target.passes is Passes.DRAFT:
+                await export.send_trees(in_use=True)
+            elif target.passes is not Passes.AHEAD:
                 await self._send_last(export, volumes)
             await export.finish(whole=target.passes is not Passes.AHEAD)
 
@@ -289,10 +291,10 @@ class _Export:
                 return
             before = sent
 
-    async def send_trees(self) -> None:
+    async def send_trees(self, *, in_use: bool = False) -> None:
         for volume in self._volumes:
             with _failures(volume):
-                await self.do(partial(self.sender.send_tree, volume.tree, volume.read(in_use=False)))
+                await self.do(partial(self.sender.send_tree, volume.tree, volume.read(in_use=in_use)))
 
     async def finish(self, *, whole: bool) -> None:
         await self.do(partial(self.sender.finish, whole=whole))

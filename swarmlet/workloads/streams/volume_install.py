@@ -19,6 +19,7 @@ from swarmlet.model.spec import Folder
 from swarmlet.model.text import printable
 from swarmlet.model.volumes import Kept, Key, Verified, plain
 from swarmlet.transfer.listing import trees_of
+from swarmlet.transfer.listing_changes import Changes, Stale
 from swarmlet.transfer.messages import Entry, Tree
 from swarmlet.transfer.staging import Contents, Staging
 from swarmlet.transfer.threads import in_thread
@@ -145,14 +146,30 @@ class Installer:
                 directory = str(copies[key].directory)
                 await asyncio.to_thread(_native.remove_tree, directory)
                 unfinished.push_async_callback(asyncio.to_thread, _native.remove_tree, directory)
-                losses[key] = await in_thread(
-                    partial(write_directory, items(), directory, os.geteuid() or _NO_USER)
-                )
+                losses[key] = await in_thread(partial(_write_directory, items(), copies[key].directory))
             for key, copied in (await self._copies().write(in_engine) if in_engine else {}).items():
                 unfinished.push_async_callback(self._copies().remove, copied.name)
                 copies[key], losses[key] = copies[key]._replace(engine=copied.name), copied.losses
             lost = tuple(f"{loss} in {key[0]}/{key[2]}" for key in keys for loss in losses[key])
             return Written(trees, copies, notes, lost, unfinished.pop_all())
+
+    async def update(self, written: Written, changes: Sequence[Changes], staged: Staging) -> bool:
+        """Write the changes of each tree into its written copy; return whether all copies are exact now.
+
+        Raises:
+            SwarmletError: A change cannot be written.
+            OSError: Likewise.
+        """
+        contents, in_engine = staged.contents_so_far(), dict[Key, Incoming]()
+        for (key, copy), (stale, entries) in zip(written.copies.items(), changes, strict=True):
+            items = partial(_with_content, entries, contents, written.notes[key])
+            if copy.engine and not await self._copies().has(copy.engine):
+                return False
+            if entries and copy.engine:
+                in_engine[key] = Incoming(copy.engine, items, stale)
+            elif entries and await in_thread(partial(_write_directory, items(), copy.directory, stale)):
+                return False
+        return not (in_engine and await self._copies().update(in_engine))
 
     async def put_in_place(self, written: Written, target: InstallTarget) -> tuple[str, ...]:
         """Exchange the present volumes for written ones, or else remove these; else as :meth:`install`."""
@@ -235,9 +252,17 @@ def _items(source: Source, wanted: Tree, note: bytearray, *, is_last: bool) -> I
     entries = next((entries for tree, entries in trees_of(source.listing()) if tree == wanted), None)
     if entries is None:
         raise error(Code.TRANSFER_FAILED, detail=f"{wanted.name[:200]!r} was not received")
-    yield from without_note((Item(entry, partial(source.contents.of, entry)) for entry in entries), note)
+    yield from _with_content(entries, source.contents, note)
     if is_last:
         source.on_read()
+
+
+def _with_content(entries: Iterable[Entry], contents: Contents, note: bytearray) -> Iterator[Item]:
+    return without_note((Item(entry, partial(contents.of, entry)) for entry in entries), note)
+
+
+def _write_directory(items: Iterable[Item], directory: Path, stale: Stale | None = None) -> tuple[str, ...]:
+    return write_directory(items, str(directory), os.geteuid() or _NO_USER, stale)
 
 
 def _key_of(tree: Tree, owners: Iterable[Owner]) -> Key:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Iterable
+from typing import Generic, Protocol, TypeVar
 
 from swarmlet.errors import SwarmletError
 from swarmlet.link.stream_targets import Ahead, Owner
@@ -76,21 +77,33 @@ class WritingAhead:
                 await written.unfinished.aclose()
 
 
-class AheadByName:
+class Writing(Protocol):
+    """Volumes that are written before they are asked for; ``replicas`` has workloads and numbers."""
+
+    replicas: set[tuple[str, int]]
+
+    async def drop(self) -> None:
+        """End the writing, and remove what it has written."""
+
+
+_Writing = TypeVar("_Writing", bound=Writing)
+
+
+class AheadByName(Generic[_Writing]):
     """The writings of this node by the names of their transfers. One that nobody takes goes after a day."""
 
     def __init__(self) -> None:
-        self._writings: dict[str, tuple[WritingAhead, asyncio.TimerHandle]] = {}
+        self._writings: dict[str, tuple[_Writing, asyncio.TimerHandle]] = {}
         self._dropping: set[asyncio.Future[None]] = set()
 
-    def add(self, name: str, writing: WritingAhead) -> None:
+    def add(self, name: str, writing: _Writing) -> None:
         """Keep a writing; it has the lock of its directory, so there is no other of that name."""
         self._writings[name] = (
             writing,
             asyncio.get_running_loop().call_later(KEPT_S, self.drop_soon, name, writing),
         )
 
-    def take(self, name: str) -> WritingAhead | None:
+    def take(self, name: str) -> _Writing | None:
         """Return the writing with a name, and forget it."""
         if name not in self._writings:
             return None
@@ -98,7 +111,7 @@ class AheadByName:
         expiry.cancel()
         return writing
 
-    def drop_soon(self, name: str, writing: WritingAhead) -> None:
+    def drop_soon(self, name: str, writing: _Writing) -> None:
         """Begin to drop a writing, unless it was taken."""
         if name in self._writings and self._writings[name][0] is writing:
             self.take(name)

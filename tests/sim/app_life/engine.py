@@ -172,6 +172,13 @@ class VolumeStore:
             copied[key] = Copied(name, await in_thread(work))
         return copied
 
+    async def update(self, trees) -> tuple[str, ...]:
+        works = [partial(_write_tree, tree, self.folder / tree.current) for tree in trees.values()]
+        return tuple([loss for work in works for loss in await in_thread(work)])
+
+    async def measure_content(self, _name: str) -> None:
+        """Its sizes are those of the content."""
+
     async def keep(self, _name: str) -> None:
         """No volume is removed at the next start, so none needs to be kept from that."""
 
@@ -185,4 +192,4 @@ def _find_tag(image: str) -> str:
 
 
 def _write_tree(tree, folder: Path) -> tuple[str, ...]:
-    return write_directory(tree.items(), str(folder), os.geteuid())
+    return write_directory(tree.items(), str(folder), os.geteuid(), tree.stale)

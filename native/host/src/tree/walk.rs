@@ -326,6 +326,7 @@ fn list_names(folder: &OwnedFd) -> io::Result<Vec<(CString, bool)>> {
         }
     }
     let mut names = names.into_sorted_vec();
+    names.dedup_by(|one, other| one.0 == other.0); // a name may come twice while it is replaced
     names.reverse();
     Ok(names)
 }

@@ -17,6 +17,7 @@ from swarmlet.model.names import few
 from swarmlet.model.volumes import Key
 from swarmlet.transfer.copier_main import Merged
 from swarmlet.transfer.engine_volumes import Copier, Mount, copier, mount_to_read, remove_copier
+from swarmlet.transfer.listing_changes import Stale
 from swarmlet.transfer.staging import unwritable
 from swarmlet.transfer.threads import in_thread
 from swarmlet.transfer.tree_merge import Overlaid
@@ -37,10 +38,14 @@ class Pass(Protocol):
 
 
 class Incoming(NamedTuple):
-    """A tree for a volume: the engine's name of the ``current`` volume, if any, and its entries."""
+    """A tree for a volume: the engine's name of the ``current`` volume, if any, and its entries.
+
+    With ``stale`` the entries are changes to the current volume.
+    """
 
     current: str
     items: Callable[[], Iterable[Item]]
+    stale: Stale | None = None
 
 
 class Copied(NamedTuple):
@@ -133,6 +138,24 @@ class VolumeCopies:
             unfinished.pop_all()
         return copied
 
+    async def update(self, trees: Mapping[Key, Incoming]) -> tuple[str, ...]:
+        """Write changes into volumes that were written and not yet used; return what was not kept.
+
+        Raises:
+            SwarmletError: ``SWL-571``: the disk is full; ``SWL-576``: a change cannot be written.
+        """
+        await self._engine.connect()
+        mounts = {tree.current: Mount("volume", tree.current) for tree in trees.values()}
+        losses: tuple[str, ...] = ()
+        async with self._copier(mounts, writes=True) as writer:
+            for number, (key, tree) in enumerate(trees.items()):
+                losses += await in_thread(partial(_write, writer, number, key, tree), writer.abort)
+        return losses
+
+    async def has(self, name: str) -> bool:
+        """Return whether the engine has a volume: a prune removes those that no container uses."""
+        return await self._volumes.has(name)
+
     async def merge(self, folders: Mapping[str, str]) -> Merged:
         """Copy volumes into folders of the node, given by the engine's name of each volume.
 
@@ -212,7 +235,7 @@ def _copier_name(volume: str) -> str:
 
 def _write(writer: Copier, number: int, key: Key, tree: Incoming) -> tuple[str, ...]:
     try:
-        return writer.write(number, tree.items())
+        return writer.write(number, tree.items(), tree.stale)
     except OwnerError as owner:
         raise _without_owner(f"{key[0]}/{key[2]}", owner) from None
     except OSError as failure:
