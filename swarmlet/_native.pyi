@@ -52,12 +52,21 @@ def hash_xxh128(data: bytes, /) -> bytes:
 
 #: An entry: path, the type bits of its mode (0 for a hard link), permission bits, uid, gid, mtime in
 #: seconds, link, size, digest, the nanoseconds of mtime, attributes, and content. The content is ``None`` for
-#: a link, the bytes of a small file without holes, ``OpenTuple`` for another file, and else a device number.
+#: a link and a known file, the bytes of a small file without holes, ``OpenTuple`` for another file, and else
+#: a device number. Small files that are not empty have a digest: the first 16 bytes of their SHA-256.
 FoundTuple: TypeAlias = tuple[
     bytes, int, int, int, int, int, bytes, int, bytes, int, dict[bytes, bytes], bytes | OpenTuple | int | None
 ]
 #: A file that is open until the next page is read: descriptor, device, inode, ctime and its nanoseconds.
 OpenTuple: TypeAlias = tuple[int, int, int, int, int]
+
+@final
+class KnownFiles:
+    """The digests of small files that walks have read. For one thread at a time."""
+
+    def __new__(cls) -> Self: ...
+    def keep(self, digests: bytes) -> None:
+        """Forget each file whose digest is not among some that are sorted and joined."""
 
 @final
 class TreeWalk:
@@ -72,7 +81,7 @@ class TreeWalk:
         covered: Sequence[bytes],
         skipped: Sequence[bytes],
         small: int,
-        digest_bytes: int,
+        settled: int,
     ) -> Self:
         """Open a directory, or raise ``OSError``.
 
@@ -82,12 +91,14 @@ class TreeWalk:
             in_use: Whether files may change meanwhile; they then come as they are found, or not at all.
             covered: The paths of directories whose content is left out.
             skipped: The beginnings of the names of attributes that are left out.
-            small: Files with fewer bytes are read, and hashed unless they are empty.
-            digest_bytes: How many bytes of a small file's SHA-256 are its digest.
+            small: Files with fewer bytes are read.
+            settled: The Unix second before which a small file has to have changed last to become known.
         """
 
-    def read_page(self) -> list[FoundTuple]:
+    def read_page(self, known: KnownFiles | None) -> list[FoundTuple]:
         """Return the next entries, each after its directory; none at the end.
+
+        Files that are ``known`` and have not changed are not read, and others become known.
 
         Raises:
             NativeError: ``changed`` with the path of a file that changed, unless ``in_use``.
@@ -100,6 +111,21 @@ class TreeWalk:
 
     def close(self) -> None:
         """Close all files and directories."""
+
+@final
+class TreeWriter:
+    """Writes the entries of a tree (``Entry`` of ``transfer/messages.py``) below ``root``.
+
+    All files get the owner ``user``; without one each keeps its own. Both methods raise ``OSError``, and name
+    what a file did not get: ``owner``, ``access-list``, ``attributes``, ``permissions`` or ``time``.
+    """
+
+    def __new__(cls, root: bytes, user: int | None) -> Self: ...
+    def write_files(self, files: Sequence[tuple[object, bytes]]) -> list[tuple[int, list[str]]]:
+        """Create and describe regular files with their content; return the losses by the index of a file."""
+
+    def describe(self, entry: object) -> list[str]:
+        """Give an existing file its attributes, mode, owner and time; return the losses."""
 
 def measure_tree(directory: str, most: int) -> tuple[int, int]:
     """Return the bytes on disk below a directory, and about those of its files' content.

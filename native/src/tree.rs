@@ -1,4 +1,4 @@
-//! `TreeWalk` and `measure_tree`.
+//! `TreeWalk`, `KnownFiles`, `TreeWriter` and `measure_tree`.
 
 use std::ffi::{CString, OsString};
 use std::io;
@@ -6,10 +6,12 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 
 use pyo3::exceptions::{PyOSError, PyRecursionError};
+use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyList, PyTuple};
-use ring::digest::{Digest, SHA256, digest};
-use swarmlet_host::tree::{self, Content, Fault, Found, Options, Walk};
+use swarmlet_host::tree::{
+    self, Content, Fault, Found, Known, Losses, Options, Walk, Wanted, Writer,
+};
 
 use crate::error::NativeError;
 
@@ -17,17 +19,31 @@ use crate::error::NativeError;
 const KIND: u32 = 0o170_000;
 const PERMISSIONS: u32 = 0o7777;
 
+/// The digests of small files that walks have read.
+#[pyclass(module = "swarmlet._native")]
+#[derive(Default)]
+struct KnownFiles(Known);
+
+#[pymethods]
+impl KnownFiles {
+    #[new]
+    fn new() -> Self {
+        Self::default()
+    }
+
+    fn keep(&mut self, py: Python<'_>, digests: &[u8]) {
+        py.detach(|| self.0.keep(digests));
+    }
+}
+
 /// One walk through a directory tree.
 #[pyclass(module = "swarmlet._native")]
-struct TreeWalk {
-    walk: Walk,
-    digest_bytes: usize,
-}
+struct TreeWalk(Walk);
 
 #[pymethods]
 impl TreeWalk {
     #[new]
-    #[pyo3(signature = (path, file, *, in_use, covered, skipped, small, digest_bytes))]
+    #[pyo3(signature = (path, file, *, in_use, covered, skipped, small, settled))]
     fn new(
         path: &Bound<'_, PyBytes>,
         file: Option<&[u8]>,
@@ -35,7 +51,7 @@ impl TreeWalk {
         covered: Vec<Vec<u8>>,
         skipped: Vec<Vec<u8>>,
         small: u32,
-        digest_bytes: usize,
+        settled: i64,
     ) -> PyResult<Self> {
         let (py, path) = (path.py(), CString::new(path.as_bytes())?);
         let file = file.map(CString::new).transpose()?;
@@ -44,52 +60,144 @@ impl TreeWalk {
             covered,
             skipped,
             small: small.into(),
+            settled,
         };
-        let walk = py.detach(|| Walk::begin(&path, file, options));
-        Ok(Self {
-            walk: walk.map_err(raise)?,
-            digest_bytes,
-        })
+        py.detach(|| Walk::begin(&path, file, options))
+            .map(Self)
+            .map_err(raise)
     }
 
-    fn read_page<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
-        let hash = |found: Found| match &found.content {
-            Content::Read(data) if !data.is_empty() => (Some(digest(&SHA256, data)), found),
-            _ => (None, found),
-        };
-        let page = py.detach(|| Ok(Vec::from_iter(self.walk.read_page()?.into_iter().map(hash))));
-        let list = PyList::empty(py);
-        for (digest, found) in page.map_err(raise)? {
-            let digest = digest.as_ref().map(Digest::as_ref);
-            let start = digest.and_then(|digest| digest.get(..self.digest_bytes));
-            list.append(convert(py, &found, start.unwrap_or_default())?)?;
+    fn read_page<'py>(
+        &mut self,
+        py: Python<'py>,
+        mut known: Option<PyRefMut<'py, KnownFiles>>,
+    ) -> PyResult<Bound<'py, PyList>> {
+        let (known, list) = (known.as_mut().map(|known| &mut known.0), PyList::empty(py));
+        for found in py.detach(|| self.0.read_page(known)).map_err(raise)? {
+            list.append(convert(py, &found)?)?;
         }
         Ok(list)
     }
 
     fn has_changed(&self, py: Python<'_>) -> PyResult<bool> {
-        Ok(py.detach(|| self.walk.has_changed())?)
+        Ok(py.detach(|| self.0.has_changed())?)
     }
 
     fn close(&mut self) {
-        self.walk.close();
+        self.0.close();
     }
 }
 
+/// Writes the files of one tree.
+#[pyclass(module = "swarmlet._native", frozen)]
+struct TreeWriter {
+    root: Vec<u8>,
+    writer: Writer,
+}
+
+#[pymethods]
+impl TreeWriter {
+    #[new]
+    fn new(root: &[u8], user: Option<u32>) -> Self {
+        Self {
+            root: [root, b"/"].concat(),
+            writer: Writer::new(user),
+        }
+    }
+
+    fn write_files(
+        &self,
+        py: Python<'_>,
+        files: Vec<(Bound<'_, PyAny>, Bound<'_, PyBytes>)>,
+    ) -> PyResult<Vec<(usize, Vec<&'static str>)>> {
+        let mut jobs = Vec::new();
+        for (entry, data) in &files {
+            jobs.push((self.read_entry(entry)?, data.as_bytes()));
+        }
+        let written = py.detach(|| {
+            let mut lost = Vec::new();
+            for (index, ((path, wanted), data)) in jobs.iter().enumerate() {
+                let losses = self.writer.write_file(path, data, wanted);
+                let losses = losses.map_err(|cause| (cause, path))?;
+                if losses != Losses::default() {
+                    lost.push((index, name_losses(&losses)));
+                }
+            }
+            Ok(lost)
+        });
+        written.map_err(|(cause, path)| raise_os_error(&cause, path.as_bytes()))
+    }
+
+    fn describe(&self, entry: &Bound<'_, PyAny>) -> PyResult<Vec<&'static str>> {
+        let (path, wanted) = self.read_entry(entry)?;
+        match entry.py().detach(|| self.writer.describe(&path, &wanted)) {
+            Ok(losses) => Ok(name_losses(&losses)),
+            Err(cause) => Err(raise_os_error(&cause, path.as_bytes())),
+        }
+    }
+}
+
+impl TreeWriter {
+    /// Returns the whole path of an `Entry`, and what its file should have.
+    fn read_entry(&self, entry: &Bound<'_, PyAny>) -> PyResult<(CString, Wanted)> {
+        let py = entry.py();
+        let number = |name| entry.getattr(name)?.extract::<u32>();
+        let (path, kind) = (
+            entry.getattr(intern!(py, "path"))?,
+            entry.getattr(intern!(py, "kind"))?,
+        );
+        let mut attributes = Vec::new();
+        for (name, value) in entry.getattr(intern!(py, "attributes"))?.cast::<PyDict>()? {
+            attributes.push((name.extract()?, value.extract()?));
+        }
+        let kind: &str = kind.extract()?;
+        let wanted = Wanted {
+            is_directory: kind == "5",
+            is_link: kind == "2",
+            mode: number(intern!(py, "mode"))?,
+            owner: (number(intern!(py, "uid"))?, number(intern!(py, "gid"))?),
+            modified: (
+                entry.getattr(intern!(py, "mtime"))?.extract()?,
+                number(intern!(py, "nanoseconds"))?,
+            ),
+            attributes,
+        };
+        Ok((
+            CString::new([&self.root, path.extract::<&[u8]>()?].concat())?,
+            wanted,
+        ))
+    }
+}
+
+fn name_losses(losses: &Losses) -> Vec<&'static str> {
+    let all = [
+        (losses.owner, "owner"),
+        (losses.access_list, "access-list"),
+        (losses.attributes, "attributes"),
+        (losses.permissions, "permissions"),
+        (losses.time, "time"),
+    ];
+    all.into_iter()
+        .filter_map(|(is_lost, name)| is_lost.then_some(name))
+        .collect()
+}
+
 /// Returns an entry as the tuple `FoundTuple`.
-fn convert<'py>(py: Python<'py>, found: &Found, digest: &[u8]) -> PyResult<Bound<'py, PyTuple>> {
+fn convert<'py>(py: Python<'py>, found: &Found) -> PyResult<Bound<'py, PyTuple>> {
     let bytes = |data: &[u8]| PyBytes::new(py, data).into_any();
     let (status, attributes) = (&found.status, PyDict::new(py));
     for (name, value) in &found.attributes {
         attributes.set_item(bytes(name), bytes(value))?;
     }
     let (mut kind, mut size, mut link) = (status.mode & KIND, 0, &[][..]);
-    let mut content = py.None().into_bound(py);
+    let (mut content, mut digest) = (py.None().into_bound(py), &[][..]);
     match &found.content {
         Content::Nothing => content = status.special_device.into_pyobject(py)?.into_any(),
         Content::Target(target) => link = target,
         Content::FirstName(first) => (kind, link) = (0, first),
-        Content::Read(data) => (size, content) = (status.size, bytes(data)),
+        Content::Read(data, _) if data.is_empty() => content = bytes(data),
+        Content::Read(data, own) => (size, content, digest) = (status.size, bytes(data), own),
+        Content::Known(own) => (size, digest) = (status.size, own),
         Content::Open(file) => {
             let (seconds, nanoseconds) = status.changed;
             let opened = (file, status.device, status.inode, seconds, nanoseconds);
@@ -114,16 +222,20 @@ fn convert<'py>(py: Python<'py>, found: &Found, digest: &[u8]) -> PyResult<Bound
 }
 
 fn raise(fault: Fault) -> PyErr {
-    let text = OsString::from_vec;
     match fault {
-        Fault::Changed(path) => NativeError::new_err(("changed", text(path))),
+        Fault::Changed(path) => NativeError::new_err(("changed", OsString::from_vec(path))),
         Fault::TooDeep => PyRecursionError::new_err("the directories are nested too deeply"),
         Fault::Unreadable(number, path) => {
-            let words = io::Error::from_raw_os_error(number).to_string();
-            let words = words.split(" (os error").next().unwrap_or_default();
-            PyOSError::new_err((number, words.to_owned(), text(path)))
+            raise_os_error(&io::Error::from_raw_os_error(number), &path)
         }
     }
+}
+
+/// Makes the `OSError` that Python raises for a failure at a path.
+fn raise_os_error(cause: &io::Error, path: &[u8]) -> PyErr {
+    let (number, words) = (cause.raw_os_error().unwrap_or_default(), cause.to_string());
+    let words = words.split(" (os error").next().unwrap_or_default();
+    PyOSError::new_err((number, words.to_owned(), OsString::from_vec(path.into())))
 }
 
 #[pyfunction]
@@ -132,8 +244,10 @@ fn measure_tree(py: Python<'_>, directory: PathBuf, most: usize) -> (u64, u64) {
     (size.on_disk, size.content)
 }
 
-/// Registers the class and the function.
+/// Registers the classes and the function.
 pub fn register(module: &Bound<'_, PyModule>) -> PyResult<()> {
+    module.add_class::<KnownFiles>()?;
     module.add_class::<TreeWalk>()?;
+    module.add_class::<TreeWriter>()?;
     module.add_function(wrap_pyfunction!(measure_tree, module)?)
 }

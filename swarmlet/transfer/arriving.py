@@ -5,10 +5,11 @@ from __future__ import annotations
 import contextlib
 import threading
 from collections.abc import Iterator
+from itertools import chain
 from typing import IO
 
 from swarmlet.system import portable
-from swarmlet.transfer.channel import interrupted, read_listing
+from swarmlet.transfer.channel import interrupted, read_pages
 from swarmlet.transfer.messages import Entry, Tree
 
 
@@ -56,7 +57,7 @@ class Arriving:
             offset += len(data)
             return data
 
-        return read_listing(read)
+        return chain.from_iterable(read_pages(read))
 
     def wait_for_end(self) -> None:
         """Return when all is stored; raise as :meth:`listing`."""

@@ -54,10 +54,10 @@ def read_message(read: Callable[[int], bytes | memoryview]) -> AnyMessage | None
         raise error(Code.TRANSFER_FAILED, detail=f"a message is damaged ({failure})") from failure
 
 
-def read_listing(read: Callable[[int], bytes]) -> Iterator[Tree | Entry]:
-    """Yield the trees and entries of a stored listing; raise ``SWL-576`` if it is damaged."""
+def read_pages(read: Callable[[int], bytes]) -> Iterator[list[Tree | Entry]]:
+    """Yield the trees and entries of a stored listing, many at a time; raise ``SWL-576`` if it is damaged."""
     while isinstance(message := read_message(read), Page | Tree | Entry):
-        yield from message.parts if isinstance(message, Page) else (message,)
+        yield message.parts if isinstance(message, Page) else [message]
 
 
 def interrupted() -> SwarmletError:

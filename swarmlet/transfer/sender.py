@@ -64,13 +64,16 @@ class Sender:
         self.read = 0
         self._on_read = on_read
 
-    def begin_pass(self, size: int, content: int | None = None) -> None:
+    def begin_pass(self, size: int, content: int | None = None) -> bytes:
         """Ask the receiver what it has, and whether it has room for ``size`` bytes.
 
-        ``content`` is about the bytes in the files, if that is known and may be less.
+        ``content`` is about the bytes in the files, if that is known and may be less. Returns the digests of
+        the receiver's chunks, sorted and joined.
         """
         self._channel.send(packed(Offer(self._source, size, content)))
-        self._have, self.sent = DigestSet(self._channel.expect(Have).digests), 0
+        digests = self._channel.expect(Have).digests
+        self._have, self.sent = DigestSet(digests), 0
+        return digests
 
     def send_ahead(self, items: Iterable[Item]) -> None:
         """Send the content of a tree that may still change."""

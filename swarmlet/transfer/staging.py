@@ -13,12 +13,13 @@ import struct
 import time
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
+from itertools import chain
 from typing import IO, Final
 
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.system import portable
 from swarmlet.system.private_files import release_pages
-from swarmlet.transfer.channel import read_listing
+from swarmlet.transfer.channel import read_pages
 from swarmlet.transfer.holes import data_size
 from swarmlet.transfer.messages import (
     CHUNK,
@@ -272,13 +273,16 @@ class Staging:
         Raises:
             SwarmletError: ``SWL-570``: one of them has not finished.
         """
+        return chain.from_iterable(self._read_pages(sources))
+
+    def _read_pages(self, sources: Iterable[str]) -> Iterator[list[Tree | Entry]]:
         for source in sources:
             try:
                 file = self.open(listing_name(source))
             except FileNotFoundError:
                 raise error(Code.TRANSFER_INTERRUPTED) from None
             with file:
-                yield from read_listing(file.read)
+                yield from read_pages(file.read)
 
     def rename_listing(self, source: str, other: str) -> None:
         """Make the listing of one sender that of another; raise ``OSError`` if there is none."""
@@ -327,6 +331,8 @@ class Contents:
         self._places = places
         self._uses = uses
         self._frees = frees
+        #: The segment that was read last.
+        self._last = 0
         #: The bytes that were read last, with their segment and offset as in a place.
         self._window, self._window_start = b"", 0
         for segment in uses:
@@ -338,6 +344,12 @@ class Contents:
         Raises:
             SwarmletError: ``SWL-576``: it is damaged. The next transfer sends the damaged part again.
         """
+        place = self._places.get(entry.chunks) if entry.size < SMALL else None
+        if place and place & _LOW == entry.size and not entry.holes:  # one small chunk, as most files have
+            return iter((self._read(entry.chunks, place),))
+        return self._read_chunks(entry)
+
+    def _read_chunks(self, entry: Entry) -> Iterator[bytes]:
         size, expected = 0, data_size(entry)
         for digest in split(entry.chunks):
             place = self._places.get(digest)
@@ -375,7 +387,9 @@ class Contents:
                 detail=f"the received data was damaged on disk, in {self._staged.path}",
             )
         self._uses[segment] -= 1
-        self._free(segment)
+        if segment != self._last or not self._uses[segment]:
+            self._free(segment)
+            self._last = segment
         return data
 
     def _free(self, segment: int) -> None:
@@ -386,9 +400,6 @@ class Contents:
 class _ContentsSoFar(Contents):
     """Reads chunks while more arrive, and deletes cheap ones so that the disk need not write them twice."""
 
-    _last = 0
-
     def _free(self, segment: int) -> None:
         if segment != self._last:  # which is full by now, unless this is a chunk of zeros
             self._staged.delete_if_cheap(self._last, -self._uses[self._last])
-            self._last = segment

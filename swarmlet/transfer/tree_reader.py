@@ -18,10 +18,10 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.transfer.holes import Range, chunk_ranges, holes_between
-from swarmlet.transfer.messages import DIGEST, SMALL, Entry, EntryKind
+from swarmlet.transfer.messages import SMALL, Entry, EntryKind
 
 if TYPE_CHECKING:
-    from swarmlet._native import OpenTuple, TreeWalk
+    from swarmlet._native import KnownFiles, OpenTuple, TreeWalk
 
 #: Seconds after which the times of a file show every change: writes to mapped memory show late.
 _SETTLED_S: Final = 600
@@ -48,7 +48,8 @@ class ChangedError(Exception):
 class Item(msgspec.Struct, frozen=True):
     """An entry; ``content`` yields its chunks, until the next item is taken.
 
-    The entry names no chunks, except that of a small file whose reader has hashed it already.
+    The entry names no chunks, except that of a small file whose reader has hashed it already. Such a file has
+    no ``content`` if it is among the known files of the reader.
     """
 
     entry: Entry
@@ -56,62 +57,62 @@ class Item(msgspec.Struct, frozen=True):
     stamp: Stamp | None = None
 
 
-def directory_items(path: str, *, in_use: bool = False, covered: Collection[bytes] = ()) -> Iterator[Item]:
+def directory_items(
+    path: str, *, in_use: bool = False, covered: Collection[bytes] = (), known: KnownFiles | None = None
+) -> Iterator[Item]:
     """Yield the entries of a directory. No link in it is followed, whatever its owner does meanwhile.
 
     Args:
         path: The directory.
         in_use: Whether files may change meanwhile; they then come as they are found, or not at all.
         covered: Directories in it whose content is left out.
+        known: Small files whose content is not needed unless they have changed; it gets those that are read.
 
     Raises:
         ChangedError: A file changed, unless ``in_use``.
         OSError: A file cannot be read.
         RecursionError: Directories are nested hundreds of levels deep.
     """
-    return _walk_items(os.fsencode(path), None, covered, in_use=in_use)
+    return _walk_items(os.fsencode(path), None, covered, known, in_use=in_use)
 
 
 def file_items(path: str, name: bytes, *, in_use: bool = False) -> Iterator[Item]:
     """Yield a directory that has one file as ``name``; fails as :func:`directory_items`."""
     folder, file = os.path.split(os.fsencode(path))
     yield Item(Entry(b"", EntryKind.DIRECTORY, 0o755, mtime=int(time.time())))
-    for item in _walk_items(folder, file, (), in_use=in_use):
+    for item in _walk_items(folder, file, (), None, in_use=in_use):
         yield replace(item, entry=replace(item.entry, path=name + item.entry.path.removeprefix(file)))
 
 
 def _walk_items(
-    root: bytes, file: bytes | None, covered: Collection[bytes], *, in_use: bool
+    root: bytes, file: bytes | None, covered: Collection[bytes], known: KnownFiles | None, *, in_use: bool
 ) -> Iterator[Item]:
     from swarmlet._native import NativeError, TreeWalk  # noqa: PLC0415 - clients on all systems need Item
 
+    settled = int(time.time()) - _SETTLED_S
     walk = TreeWalk(
-        root,
-        file,
-        in_use=in_use,
-        covered=[*covered],
-        skipped=_OF_THE_MACHINE,
-        small=SMALL,
-        digest_bytes=DIGEST,
+        root, file, in_use=in_use, covered=[*covered], skipped=_OF_THE_MACHINE, small=SMALL, settled=settled
     )
     try:
-        while page := walk.read_page():
+        while page := walk.read_page(known):
             for path, bits, mode, uid, gid, mtime, link, size, digest, rest, attributes, content in page:
-                kind, holes = _FOUND_KINDS[bits], b"" if isinstance(content, bytes) else None
-                entry = Entry(path, kind, mode, uid, gid, mtime, link, size, digest, rest, attributes, holes)
-                if isinstance(content, bytes):
+                kind = _FOUND_KINDS[bits]
+                entry = Entry(path, kind, mode, uid, gid, mtime, link, size, digest, rest, attributes, b"")
+                if content is None:
+                    yield Item(entry)
+                elif isinstance(content, bytes):
                     yield Item(entry, ((content,) if content else ()).__iter__)
                 elif isinstance(content, tuple):
-                    yield _describe_open_file(walk, entry, content)
+                    yield _describe_open_file(walk, entry, content, settled)
                 else:
-                    yield Item(replace(entry, device=content or 0))
+                    yield Item(replace(entry, device=content))
     except NativeError as changed:
         raise ChangedError(changed.args[1]) from None
     finally:
         walk.close()
 
 
-def _describe_open_file(walk: TreeWalk, found: Entry, facts: OpenTuple) -> Item:
+def _describe_open_file(walk: TreeWalk, found: Entry, facts: OpenTuple, settled: int) -> Item:
     """Return the item for a file that is large, or may have holes."""
     file, device, inode, changed_s, changed_ns = facts
     try:
@@ -119,8 +120,7 @@ def _describe_open_file(walk: TreeWalk, found: Entry, facts: OpenTuple) -> Item:
     except ValueError as fault:
         raise OSError(errno.EFBIG, str(fault), os.fsdecode(found.path)) from None
     stamp = device, inode, entry.size, entry.mtime_ns, changed_s, changed_ns, hash(entry.holes)
-    is_settled = changed_s < time.time() - _SETTLED_S
-    return Item(entry, partial(_read_chunks, walk, file, entry), stamp if is_settled else None)
+    return Item(entry, partial(_read_chunks, walk, file, entry), stamp if changed_s < settled else None)
 
 
 def _read_chunks(walk: TreeWalk, file: int, entry: Entry) -> Iterator[bytes]:

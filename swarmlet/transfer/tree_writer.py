@@ -1,11 +1,13 @@
-"""Writes the entries of a tree into a directory, and counts what its file system does not keep."""
+"""Writes the entries of a tree into a directory, and counts what its file system does not keep.
+
+The extension describes each file, and writes small ones (``native/host/src/tree``).
+"""
 
 from __future__ import annotations
 
 import contextlib
 import errno
 import os
-import stat
 from collections import Counter
 from collections.abc import Iterable
 from typing import Final
@@ -13,18 +15,21 @@ from typing import Final
 from swarmlet.system.private_files import release_pages, sync_file_system
 from swarmlet.transfer.holes import data_ranges
 from swarmlet.transfer.listing_changes import Stale
-from swarmlet.transfer.messages import Entry, EntryKind
+from swarmlet.transfer.messages import SMALL, Entry, EntryKind
 from swarmlet.transfer.tree_reader import KINDS, Item
 
 _TYPES: Final = {kind: bits for bits, kind in KINDS.items()}
 _DEVICES: Final = frozenset({EntryKind.CHARACTER_DEVICE, EntryKind.BLOCK_DEVICE})
 _ACCESS_LISTS: Final = (b"system.posix_acl_access", b"system.posix_acl_default")
-#: A change of the owner removes this attribute, and these bits of all but directories.
-_CAPABILITIES: Final = b"security.capability"
-_AS_OWNER: Final = stat.S_ISUID | stat.S_ISGID
+_LOSSES: Final = {
+    "access-list": "the ACL", "attributes": "the extended attributes", "permissions": "the permissions",
+    "time": "the modification time",
+}  # fmt: skip
+#: Small files are written together, after so many of them or so many bytes.
+_GATHERED_FILES, _GATHERED_BYTES = 256, 256 * 1024
 _SHOWN: Final = 120
 _NEW_FILE: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL
-_FILE, _DIRECTORY, _SYMLINK = EntryKind.FILE, EntryKind.DIRECTORY, EntryKind.SYMLINK
+_FILE, _DIRECTORY = EntryKind.FILE, EntryKind.DIRECTORY
 #: The disk begins to write a large file after each of so many chunks.
 _CHUNKS_AT_A_TIME: Final = 8
 
@@ -55,14 +60,16 @@ def write_directory(
     if stale is not None:
         writer.clear(stale)
     for item in items:
-        if item.entry.kind is _FILE:
-            writer.write_file(item)
-        elif not writer.create(item.entry):
+        entry = item.entry
+        if entry.kind is _FILE:
+            writer.write_file(entry, item.content() if item.content else ())
+        elif not writer.create(entry):
             pass
-        elif item.entry.kind is EntryKind.DIRECTORY:
-            folders.append(item.entry)
-        elif item.entry.kind is not EntryKind.HARD_LINK:
-            writer.describe(item.entry)
+        elif entry.kind is _DIRECTORY:
+            folders.append(entry)
+        elif entry.kind is not EntryKind.HARD_LINK:
+            writer.describe(entry)
+    writer.write_gathered()
     # A directory may be read-only, and each new file in it changes its time and inherits its access list.
     for entry in reversed(folders):
         writer.describe(entry)
@@ -74,8 +81,11 @@ class _Writer:
     """Writes the files of one tree."""
 
     def __init__(self, root: bytes, user: int | None) -> None:
-        self._root = root + b"/"
-        self._user, self._own_uid = user, os.geteuid()
+        from swarmlet._native import TreeWriter  # noqa: PLC0415 - clients on all systems load this module
+
+        self._root, self._native = root + b"/", TreeWriter(root, user)
+        self._gathered: list[tuple[Entry, bytes]] = []
+        self._gathered_bytes = 0
         self._left_out = set[bytes]()
         #: The directories that are there already.
         self._present = set[bytes]()
@@ -112,17 +122,33 @@ class _Writer:
             (os.rmdir if entry.kind is _DIRECTORY else os.unlink)(self._path_of(entry.path))
             self._present.discard(entry.path)
 
-    def write_file(self, item: Item) -> None:
-        """Create a regular file with its content, and describe it."""
-        file = os.open(self._root + item.entry.path, _NEW_FILE, 0o600)
+    def write_file(self, entry: Entry, chunks: Iterable[bytes]) -> None:
+        """Create a regular file with its content, and describe it; a small one may wait for others."""
+        if entry.size < SMALL and not entry.holes:
+            if len(data := b"".join(chunks)) == entry.size:
+                self._gathered.append((entry, data))
+                self._gathered_bytes += entry.size
+                if len(self._gathered) >= _GATHERED_FILES or self._gathered_bytes >= _GATHERED_BYTES:
+                    self.write_gathered()
+                return
+            chunks = (data,)
+        self.write_gathered()
+        file = os.open(self._path_of(entry.path), _NEW_FILE, 0o600)
         try:
-            _fill(file, item)
-            self.describe(item.entry, file)
+            _fill(file, entry, chunks)
         finally:
             os.close(file)
+        self.describe(entry)
+
+    def write_gathered(self) -> None:
+        """Write the small files that wait."""
+        files, self._gathered, self._gathered_bytes = self._gathered, [], 0
+        for index, losses in self._native.write_files(files) if files else ():
+            self._count(losses, files[index][0])
 
     def create(self, entry: Entry) -> bool:
         """Create an entry that is no regular file; return false if it cannot be made here."""
+        self.write_gathered()
         target = self._path_of(entry.path)
         match entry.kind:
             case EntryKind.DIRECTORY if entry.path in self._present:
@@ -144,72 +170,30 @@ class _Writer:
                 return False
         return True
 
-    def describe(self, entry: Entry, file: int | None = None) -> None:
-        """Give a file its attributes, mode, owner and time, in an order that needs the fewest rights.
+    def describe(self, entry: Entry) -> None:
+        """Give a file its attributes, mode, owner and time."""
+        self._count(self._native.describe(entry), entry)
 
-        ``file`` is its descriptor, if it is open.
-        """
-        target, is_open = self._path_of(entry.path) if file is None else file, file is not None
-        is_link, mode, time = entry.kind is _SYMLINK, entry.mode, entry.mtime_ns
-        late = 0 if entry.kind is _DIRECTORY else mode & _AS_OWNER
-        refused = _set_attributes(target, entry) if entry.attributes else []
-        if not is_link:
-            os.chmod(target, mode & ~late)  # noqa: PTH101 - bytes
-        if self._set_owner(target, entry) and late and not is_link:
-            os.chmod(target, mode)  # noqa: PTH101 - bytes
-        # A process must not get rights on its machine from a file that another machine sent.
-        has_rights = _CAPABILITIES in entry.attributes
-        if has_rights and not (self._user is None and _set_attribute(target, _CAPABILITIES, entry)):
-            refused.append(_CAPABILITIES)
-        try:  # noqa: SIM105 - that takes as long as the call
-            os.utime(
-                target, ns=(time, time), follow_symlinks=is_open
-            )  # Python refuses a descriptor otherwise
-        except OverflowError:  # a 32-bit time
-            pass
-        self._compare(entry, os.stat(target, follow_symlinks=is_open), refused)  # noqa: PTH116 - bytes
-
-    def _set_owner(self, target: bytes | int, entry: Entry) -> bool:
-        """Set the owner; return false if the file stays root's, though it should not."""
-        uid, gid = (entry.uid, entry.gid) if self._user is None else (self._user, self._user)
-        try:
-            if self._user != self._own_uid:
-                os.chown(target, uid, gid, follow_symlinks=isinstance(target, int))
-        except OSError as failure:
-            if self._user is not None:  # without other users, replicas run as this process does
-                return False
-            if failure.errno not in {errno.EINVAL, errno.EPERM}:
-                raise
-            raise OwnerError(f"{uid}:{gid}") from None
-        return True
-
-    def _compare(self, entry: Entry, status: os.stat_result, refused: list[bytes]) -> None:
-        if refused and any(name in _ACCESS_LISTS for name in refused):
-            self._lose("the ACL", entry)
-        if refused and any(name not in _ACCESS_LISTS for name in refused):
-            self._lose("the extended attributes", entry)
-        if entry.kind is not _SYMLINK and stat.S_IMODE(status.st_mode) != entry.mode:
-            self._lose("the permissions", entry)
-        if status.st_mtime_ns // 1_000_000_000 != entry.mtime:  # some file systems keep no fractions
-            self._lose("the modification time", entry)
+    def _count(self, losses: list[str], entry: Entry) -> None:
+        if "owner" in losses:
+            raise OwnerError(f"{entry.uid}:{entry.gid}")
+        for loss in losses:
+            self._lose(_LOSSES[loss], entry)
 
 
-def _fill(file: int, item: Item) -> None:
+def _fill(file: int, entry: Entry, chunks: Iterable[bytes]) -> None:
     """Write the content of a file between its holes."""
-    entry, offset = item.entry, 0
-    ranges, left = (data_ranges(entry), 0) if entry.holes else (iter(()), entry.size)
-    for count, data in enumerate(item.content() if item.content else (), 1):
-        rest: bytes | memoryview = data
+    ranges, offset, left = data_ranges(entry), 0, 0
+    for count, data in enumerate(chunks, 1):
+        rest = memoryview(data)
         while rest:
             if not left:
                 offset, left = next(ranges)
             written = os.pwrite(file, rest[:left], offset)
-            offset, left = offset + written, left - written
-            rest = memoryview(rest)[written:] if written < len(rest) else b""
+            rest, offset, left = rest[written:], offset + written, left - written
         if count % _CHUNKS_AT_A_TIME == 0:
             release_pages(file)
-    if offset != entry.size:
-        os.ftruncate(file, entry.size)
+    os.ftruncate(file, entry.size)
 
 
 def _make_special(entry: Entry, target: bytes) -> bool:
@@ -221,20 +205,5 @@ def _make_special(entry: Entry, target: bytes) -> bool:
     except PermissionError:
         if entry.kind not in _DEVICES:
             raise
-        return False
-    return True
-
-
-def _set_attributes(target: bytes | int, entry: Entry) -> list[bytes]:
-    """Set the attributes of a file except its capabilities; return the names that were refused."""
-    # An access list may take the right to set others.
-    names = sorted(entry.attributes.keys() - {_CAPABILITIES}, key=_ACCESS_LISTS.__contains__)
-    return [name for name in names if not _set_attribute(target, name, entry)]
-
-
-def _set_attribute(target: bytes | int, name: bytes, entry: Entry) -> bool:
-    try:
-        os.setxattr(target, name, entry.attributes[name], follow_symlinks=isinstance(target, int))
-    except OSError:
         return False
     return True

@@ -20,7 +20,7 @@ use std::path::Path;
 
 pub(crate) use capabilities::{drop_capabilities, hold_low_ports, keep_only_low_ports};
 pub use datagrams::{BATCH, Datagram, receive_datagrams, send_datagrams};
-pub(crate) use files::{give, has_attribute, is_in_memory, lock, unlock};
+pub(crate) use files::{close, give, has_attribute, is_in_memory, lock, unlock};
 pub use replies::{Sender, receive_from, reply, send_from};
 pub use tcp::{Delivery, delivery};
 

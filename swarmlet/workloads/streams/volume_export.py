@@ -15,6 +15,7 @@ from functools import partial
 from itertools import accumulate
 from typing import Final, NamedTuple
 
+from swarmlet._native import KnownFiles
 from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import ExportTarget, Owner, Passes
 from swarmlet.model.sizes import amount
@@ -79,8 +80,8 @@ class Exporter:
         self._replicas = replicas
         self._folder = folder
         self._turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-        #: The chunks of the files that an export sent ahead, for its last pass.
-        self._ahead: dict[tuple[str, ...], dict[Stamp, bytes]] = {}
+        #: The chunks of the large and the small files that an export sent ahead, for its last pass.
+        self._ahead: dict[tuple[str, ...], tuple[dict[Stamp, bytes], KnownFiles]] = {}
 
     async def export(self, target: ExportTarget, channel: Channel) -> None:
         """Send the volumes that ``target`` names.
@@ -92,16 +93,16 @@ class Exporter:
         async with contextlib.AsyncExitStack() as readers:
             for workload in workloads:
                 await readers.enter_async_context(self._turn(workload))
-            known = self._ahead.pop(workloads, {})
+            large, small = self._ahead.pop(workloads, None) or ({}, KnownFiles())
             if target.passes in {Passes.DRAFT, Passes.AHEAD}:
-                self._ahead[workloads] = known
+                self._ahead[workloads] = large, small
             if target.passes is not Passes.LAST:
                 await self._volumes.measure(_MEASURE_S)
             volumes = await readers.enter_async_context(self._readers(target.owners))
             volumes += await readers.enter_async_context(self._folder_readers(target.owners))
             content = await self._measure_content(volumes) if target.passes is Passes.ALL else None
-            sender = Sender(channel, target.source, known)
-            export = _Export(sender, channel, volumes, self._size(volumes), content)
+            sender = Sender(channel, target.source, large)
+            export = _Export(sender, channel, volumes, small, (self._size(volumes), content))
             await export.begin_pass()  # a receiver without room refuses before anything runs
             await self._run_commands(target.commands)
             if target.passes is Passes.AHEAD or (target.passes is Passes.ALL and self._users(volumes)):
@@ -265,18 +266,26 @@ class _Export:
     """The passes of one export, each on a thread."""
 
     def __init__(
-        self, sender: Sender, channel: Channel, volumes: Sequence[_Volume], size: int, content: int | None
+        self,
+        sender: Sender,
+        channel: Channel,
+        volumes: Sequence[_Volume],
+        known: KnownFiles,
+        sizes: tuple[int, int | None],
     ) -> None:
+        """Send ``volumes``; ``sizes`` are their bytes on the disk, and those in their files."""
         self.sender = sender
         self._channel = channel
         self._volumes = volumes
-        self._size, self._content = size, content
+        self._known = known
+        self._sizes = sizes
 
     async def do(self, work: Callable[[], None]) -> None:
         await in_thread(work, self._channel.abort)
 
     async def begin_pass(self) -> None:
-        await self.do(partial(self.sender.begin_pass, self._size, self._content))
+        # A known file is not read, so only those stay known whose chunk the receiver has.
+        await self.do(lambda: self._known.keep(self.sender.begin_pass(*self._sizes)))
 
     async def send_ahead(self) -> None:
         """Send the content, and again what changed meanwhile, while that gets less."""
@@ -284,7 +293,9 @@ class _Export:
         for _ in range(_MOST_PASSES):
             for volume in self._volumes:
                 with _failures(volume):
-                    await self.do(partial(self.sender.send_ahead, volume.read(in_use=True)))
+                    await self.do(
+                        partial(self.sender.send_ahead, volume.read(in_use=True, known=self._known))
+                    )
             sent = self.sender.sent
             await self.begin_pass()
             if sent < _LITTLE or sent > before / 2:
@@ -294,7 +305,8 @@ class _Export:
     async def send_trees(self, *, in_use: bool = False) -> None:
         for volume in self._volumes:
             with _failures(volume):
-                await self.do(partial(self.sender.send_tree, volume.tree, volume.read(in_use=in_use)))
+                items = volume.read(in_use=in_use, known=self._known)
+                await self.do(partial(self.sender.send_tree, volume.tree, items))
 
     async def finish(self, *, whole: bool) -> None:
         await self.do(partial(self.sender.finish, whole=whole))

@@ -3,7 +3,7 @@
 use std::ffi::CString;
 use std::io;
 use std::mem::MaybeUninit;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, IntoRawFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
@@ -26,6 +26,15 @@ pub(crate) fn has_attribute(path: &Path, name: &str, value: &[u8]) -> bool {
         )
     };
     usize::try_from(count).is_ok_and(|count| found.get(..count) == Some(value))
+}
+
+/// Closes a file, and reports a failure to write it (close(2)).
+pub(crate) fn close(file: OwnedFd) -> io::Result<()> {
+    // SAFETY: the descriptor is ours, and nothing uses it afterwards.
+    match check(unsafe { libc::close(file.into_raw_fd()) }) {
+        Err(cause) if cause.kind() != io::ErrorKind::Interrupted => Err(cause),
+        _ => Ok(()),
+    }
 }
 
 /// Gives an open file or directory to a user and group.

@@ -10,6 +10,7 @@ use rustix::fs::{self, AtFlags, Dir, FileType, Mode, OFlags, Stat};
 use rustix::io::{self, Errno};
 
 use super::attributes::{self, Attributes, Holder};
+use super::known::{self, Digest, Known};
 
 /// The most directories inside one another. Each of them is open meanwhile.
 const MOST_DEPTH: usize = 320;
@@ -38,6 +39,8 @@ pub struct Options {
     pub skipped: Vec<Vec<u8>>,
     /// Files with fewer bytes are read.
     pub small: u64,
+    /// The Unix second before which a small file has to have changed last to be remembered.
+    pub settled: i64,
 }
 
 /// Why a walk has ended early, with the path in the tree.
@@ -69,7 +72,7 @@ pub struct Status {
 
 impl Status {
     #[allow(clippy::unnecessary_cast, reason = "the types differ by processor")]
-    fn new(stat: Stat) -> Self {
+    pub(super) fn new(stat: Stat) -> Self {
         Self {
             device: stat.st_dev as u64,
             inode: stat.st_ino as u64,
@@ -103,8 +106,10 @@ pub enum Content {
     Target(Vec<u8>),
     /// The earlier path of a file that has several names.
     FirstName(Vec<u8>),
-    /// All bytes of a small file without holes.
-    Read(Vec<u8>),
+    /// All bytes of a small file without holes, with their digest.
+    Read(Vec<u8>, Digest),
+    /// The digest of such a file that was read before and has not changed.
+    Known(Digest),
     /// The descriptor of any other file. It is the last of its page, and open until the next page is read.
     Open(RawFd),
 }
@@ -166,7 +171,9 @@ impl Walk {
     }
 
     /// Returns the next entries, each after its directory; none at the end.
-    pub fn read_page(&mut self) -> Result<Vec<Found>, Fault> {
+    ///
+    /// The files that are `known` are not read, and others are added.
+    pub fn read_page(&mut self, mut known: Option<&mut Known>) -> Result<Vec<Found>, Fault> {
         self.open = None;
         let (mut page, mut bytes) = (Vec::from_iter(self.first.take()), 0);
         while page.len() < PAGE_ENTRIES && bytes < PAGE_BYTES && self.open.is_none() {
@@ -181,8 +188,15 @@ impl Walk {
                 continue;
             };
             let path = [&folder.prefix, name.to_bytes()].concat();
-            match self.examine(&name, is_file, &path) {
+            match self.examine(&name, is_file, &path, known.as_deref()) {
                 Ok(found) => {
+                    if let (Some(known), Content::Read(data, digest)) = (&mut known, &found.content)
+                        && found.status.changed.0 < self.options.settled
+                        && found.attributes.is_empty()
+                        && !data.is_empty()
+                    {
+                        known.add(&found.status, *digest);
+                    }
                     bytes += found.weight();
                     page.push(found);
                 }
@@ -210,16 +224,32 @@ impl Walk {
     }
 
     /// Returns the entry for a name in the innermost directory.
-    fn examine(&mut self, name: &CStr, is_file: bool, path: &[u8]) -> io::Result<Found> {
+    fn examine(
+        &mut self,
+        name: &CStr,
+        is_file: bool,
+        path: &[u8],
+        known: Option<&Known>,
+    ) -> io::Result<Found> {
         let folder = self.folders.last().ok_or(Errno::BADF)?.handle.as_fd();
+        let known = known.filter(|known| !known.is_empty());
         // The directory's word saves a call, unless something else is mounted there or has the name by now.
-        if is_file && let Ok((file, status)) = open_regular(folder, name) {
+        if is_file
+            && known.is_none()
+            && let Ok((file, status)) = open_regular(folder, name)
+        {
             return self.read_file(file, status, path);
         }
         let status = Status::new(fs::statat(folder, name, AtFlags::SYMLINK_NOFOLLOW)?);
         let content = match status.kind() {
             FileType::Directory => return self.enter(open(folder, name, OFlags::DIRECTORY)?, path),
             FileType::RegularFile => {
+                if let Some(digest) = known.and_then(|known| known.find(&status)) {
+                    let link = self.find_hard_link(status, path);
+                    return Ok(link.unwrap_or_else(|| {
+                        Found::new(path, status, Vec::new(), Content::Known(digest))
+                    }));
+                }
                 let (file, status) = open_regular(folder, name)?;
                 return self.read_file(file, status, path);
             }
@@ -261,7 +291,13 @@ impl Walk {
             }
             let may_be_hole = |part: &[u8]| part.iter().all(|&byte| byte == 0);
             if count == data.len() && !data.chunks(LEAST_HOLE).any(may_be_hole) {
-                return Ok(Found::new(path, status, attributes, Content::Read(data)));
+                let digest = known::hash(&data);
+                return Ok(Found::new(
+                    path,
+                    status,
+                    attributes,
+                    Content::Read(data, digest),
+                ));
             }
         }
         let content = Content::Open(file.as_raw_fd());
@@ -295,7 +331,7 @@ impl Found {
     fn weight(&self) -> usize {
         let values: usize = self.attributes.iter().map(|(_, value)| value.len()).sum();
         match &self.content {
-            Content::Read(data) => values + data.len(),
+            Content::Read(data, _) => values + data.len(),
             _ => values,
         }
     }

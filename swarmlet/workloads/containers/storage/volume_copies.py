@@ -10,6 +10,7 @@ from functools import partial
 from typing import Any, NamedTuple, Protocol
 from urllib.parse import quote
 
+from swarmlet._native import KnownFiles
 from swarmlet.config.load import in_container
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_targets import CopiedFolder
@@ -32,7 +33,7 @@ from swarmlet.workloads.persistence.eviction import measure_below
 class Pass(Protocol):
     """Reads a volume once."""
 
-    def __call__(self, *, in_use: bool) -> Iterator[Item]:
+    def __call__(self, *, in_use: bool, known: KnownFiles | None = None) -> Iterator[Item]:
         """Yield its entries, as ``directory_items`` does; this blocks."""
         ...
 
@@ -83,7 +84,9 @@ class VolumeCopies:
         async with contextlib.AsyncExitStack() as running:
             if mounts:
                 reader = await running.enter_async_context(self._copier(mounts, writes=False))
-                passes |= {name: partial(reader.items, number) for number, name in enumerate(mounts)}
+                passes |= {
+                    name: partial(_read_by_copier, reader, number) for number, name in enumerate(mounts)
+                }
             yield passes
 
     async def measure_content(self, name: str) -> int | None:
@@ -99,7 +102,7 @@ class VolumeCopies:
             yield partial(directory_items, await asyncio.to_thread(os.path.realpath, path))
             return
         async with self._copier({self._volumes.name_of(key): Mount("bind", path)}, writes=False) as reader:
-            yield partial(reader.items, 0)
+            yield partial(_read_by_copier, reader, 0)
 
     async def overlay(self, key: Key, path: str, items: Iterable[Item], how: CopiedFolder) -> Overlaid:
         """Write a tree over the host folder that a volume stands for; raise as :meth:`write`."""
@@ -227,6 +230,16 @@ async def running_copier(
         )
     finally:
         await in_thread(running.close)
+
+
+def _read_by_copier(
+    reader: Copier,
+    mount: int,
+    *,
+    in_use: bool,
+    known: KnownFiles | None = None,  # noqa: ARG001 - a copier reads all files
+) -> Iterator[Item]:
+    return reader.items(mount, in_use=in_use)
 
 
 def _copier_name(volume: str) -> str:
