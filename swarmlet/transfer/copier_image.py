@@ -21,10 +21,10 @@ from swarmlet.transfer import copier_main
 from swarmlet.transfer.messages import CHUNK
 from swarmlet.transfer.tar import BLOCK, END
 
-#: Prints the files of all modules and libraries that the copier loads; it reads by the extension, and needs
-#: ctypes to flush one disk.
+#: Prints the files of all modules and libraries that the copier loads, also of those that it loads late: it
+#: reads by the extension and on a thread, and needs ctypes to flush one disk.
 _LIST_FILES: Final = (
-    "import swarmlet._native\ntry: import ctypes\nexcept ImportError: pass\n"
+    "import concurrent.futures.thread, swarmlet._native\ntry: import ctypes\nexcept ImportError: pass\n"
     "files = [getattr(module, '__file__', None) or '' for module in list(sys.modules.values())];"
     "files += [row.split(None, 5)[-1].strip() for row in open('/proc/self/maps') if 'x' in row.split()[1]];"
     "sys.stdout.buffer.write(m.os.fsencode('\\n'.join(files)))"

@@ -20,6 +20,8 @@ class DigestSet:
 
     def has(self, digest: bytes) -> bool:
         """Return whether a digest is among them."""
+        if not self._digests:
+            return False
         start = bisect_right(self._firsts, digest) * _SECTION
         found = self._digests.find(digest, start, start + _SECTION)
         while found > 0 and found % DIGEST:  # the end of one digest and the start of the next

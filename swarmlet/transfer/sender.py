@@ -133,17 +133,19 @@ class Sender:
         known = None if stamp is None else self._known.get(stamp)
         if known is not None and all(map(self._have.has, split(known))):
             return known
-        digests = bytearray()
+        digests = []
         for data in content():
-            if self._first_place is None or _is_zeros(data):  # receivers know zeros by their digest
+            # Receivers know zeros by their digest.
+            if self._first_place is None or (len(data) == CHUNK and _is_zeros(data)):
                 digest = digest_of(data)
             else:
                 digest = label_of(self._first_place + self.read, data)
             self._send_chunk(data, digest)
-            digests += digest
+            digests.append(digest)
+        joined = b"".join(digests)
         if stamp is not None:
-            self._known[stamp] = bytes(digests)
-        return bytes(digests)
+            self._known[stamp] = joined
+        return joined
 
     def _send_chunk(self, data: bytes, digest: bytes) -> None:
         length = len(data)
@@ -170,4 +172,4 @@ class Sender:
 
 
 def _is_zeros(data: bytes) -> bool:
-    return len(data) == CHUNK and not any(data[:64]) and data.count(0) == CHUNK
+    return not any(data[:64]) and data.count(0) == len(data)

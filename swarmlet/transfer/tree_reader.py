@@ -10,7 +10,7 @@ import errno
 import os
 import stat
 import time
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Generator, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -21,7 +21,7 @@ from swarmlet.transfer.holes import Range, chunk_ranges, holes_between
 from swarmlet.transfer.messages import SMALL, Entry, EntryKind
 
 if TYPE_CHECKING:
-    from swarmlet._native import KnownFiles, OpenTuple, TreeWalk
+    from swarmlet._native import FoundTuple, KnownFiles, OpenTuple, TreeWalk
 
 #: Seconds after which the times of a file show every change: writes to mapped memory show late.
 _SETTLED_S: Final = 600
@@ -93,8 +93,9 @@ def _walk_items(
     walk = TreeWalk(
         root, file, in_use=in_use, covered=[*covered], skipped=_OF_THE_MACHINE, small=SMALL, settled=settled
     )
+    pages = _read_pages(walk, known)
     try:
-        while page := walk.read_page(known):
+        for page in pages:
             for path, bits, mode, uid, gid, mtime, link, size, digest, rest, attributes, content in page:
                 kind = _FOUND_KINDS[bits]
                 entry = Entry(path, kind, mode, uid, gid, mtime, link, size, digest, rest, attributes, b"")
@@ -109,7 +110,21 @@ def _walk_items(
     except NativeError as changed:
         raise ChangedError(changed.args[1]) from None
     finally:
+        pages.close()
         walk.close()
+
+
+def _read_pages(walk: TreeWalk, known: KnownFiles | None) -> Generator[list[FoundTuple]]:
+    """Yield the pages of a walk. While one is used, another thread reads the next."""
+    from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415 - clients only need Item
+
+    with ThreadPoolExecutor(1, "walk") as thread:
+        page = walk.read_page(known)
+        while page:
+            has_open_file = isinstance(page[-1][-1], tuple)  # the next page would close it
+            following = None if has_open_file else thread.submit(walk.read_page, known)
+            yield page
+            page = following.result() if following else walk.read_page(known)
 
 
 def _describe_open_file(walk: TreeWalk, found: Entry, facts: OpenTuple, settled: int) -> Item:

@@ -30,7 +30,7 @@ _Samples = defaultdict[str, list[float]]
 
 def figures(plan: Plan) -> Iterator[Figure]:
     """Measure with files of 1 kB that were just written, over loopback; each round has all the peers."""
-    count, world = plan.pick(100_000, 30_000, 200), plan.world("small-files")
+    count, world = plan.pick(100_000, 100_000, 200), plan.world("small-files")
     samples: _Samples = defaultdict(list)
     with contextlib.ExitStack() as stack:
         stack.callback(world.end)
