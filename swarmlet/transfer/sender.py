@@ -124,7 +124,7 @@ class Sender:
                 entry = replace(entry, chunks=self._send_content(item.content, stamp))
             if lists:
                 self._gathered.append(packed(entry))
-            if entry.size >= SMALL or not count % _GATHERED_FILES:
+            if entry.size >= SMALL or entry.attributes or not count % _GATHERED_FILES:
                 self._send_gathered()
         self._send_gathered()
 

@@ -50,7 +50,9 @@ _TYPE: Final = 156
 _USUAL_HEADER: Final = 3 * BLOCK
 #: The lower half of Adler-32 is one more than the sum of the bytes, modulo this. It is quicker than ``sum``.
 _ADLER: Final = 65521
-_KINDS: Final = {kind.encode(): kind for kind in EntryKind if kind is not EntryKind.SOCKET}
+_KINDS: Final[dict[bytes, EntryKind]] = {
+    kind.encode(): kind for kind in EntryKind if kind is not EntryKind.SOCKET
+}
 _TYPES: Final = {kind: sign for sign, kind in _KINDS.items()}
 _DEVICES: Final = frozenset({_TYPES[EntryKind.CHARACTER_DEVICE], _TYPES[EntryKind.BLOCK_DEVICE]})
 _FILE, _DIRECTORY = EntryKind.FILE, EntryKind.DIRECTORY

@@ -127,7 +127,7 @@ class _Writer:
         if entry.size < SMALL and not entry.holes:
             if len(data := b"".join(chunks)) == entry.size:
                 self._gathered.append((entry, data))
-                self._gathered_bytes += entry.size
+                self._gathered_bytes += entry.size + sum(map(len, entry.attributes.values()))
                 if len(self._gathered) >= _GATHERED_FILES or self._gathered_bytes >= _GATHERED_BYTES:
                     self.write_gathered()
                 return

@@ -93,7 +93,7 @@ class Exporter:
         async with contextlib.AsyncExitStack() as readers:
             for workload in workloads:
                 await readers.enter_async_context(self._turn(workload))
-            large, small = self._ahead.pop(workloads, None) or ({}, KnownFiles())
+            large, small = self._ahead.pop(workloads, ({}, KnownFiles()))
             if target.passes in {Passes.DRAFT, Passes.AHEAD}:
                 self._ahead[workloads] = large, small
             if target.passes is not Passes.LAST:

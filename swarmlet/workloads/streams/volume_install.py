@@ -165,9 +165,11 @@ class Installer:
             items = partial(_with_content, entries, contents, written.notes[key])
             if copy.engine and not await self._copies().has(copy.engine):
                 return False
-            if entries and copy.engine:
+            if not entries:
+                continue
+            if copy.engine:
                 in_engine[key] = Incoming(copy.engine, items, stale)
-            elif entries and await in_thread(partial(_write_directory, items(), copy.directory, stale)):
+            elif await in_thread(partial(_write_directory, items(), copy.directory, stale)):
                 return False
         return not (in_engine and await self._copies().update(in_engine))
 
