@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import io
 import os
 import socket
 from pathlib import Path
@@ -14,10 +15,10 @@ from msgspec.structs import replace
 
 from swarmlet.link.stream_targets import DraftTarget, ReceiveTarget
 from swarmlet.model.backup_layout import VOLUMES
-from swarmlet.transfer import listing_changes
+from swarmlet.transfer import copier_main, listing_changes
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.listing_changes import find_changes
-from swarmlet.transfer.messages import EntryKind, digest_of
+from swarmlet.transfer.messages import EntryKind, digest_of, packed
 from swarmlet.transfer.sender import Sender
 from swarmlet.transfer.staging import Staging
 from swarmlet.transfer.tree_reader import Item, directory_items
@@ -62,6 +63,19 @@ def volume(tmp_path: Path) -> Path:
         for number in range(3):
             (root / folder / str(number)).write_text(f"{folder}{number}")
     return root
+
+
+def test_the_copier_writes_changes_into_a_tree(volume: Path, tmp_path: Path) -> None:
+    write_directory(directory_items(str(volume)), str(copy := tmp_path / "copy"))
+    before = [item.entry for item in directory_items(str(volume))]
+    (volume / "a/1").write_text("other")
+    (volume / "b/2").unlink()
+    now = {item.entry.path: item for item in directory_items(str(volume))}
+    stale, written = find_changes(before, (item.entry for item in now.values()))
+    request, answer = bytearray(packed(copier_main.Write(str(copy), stale))), io.BytesIO()
+    copier_main.send_items(request.extend, (now[entry.path] for entry in written))
+    copier_main.serve(io.BytesIO(request), answer)
+    assert (answer.getvalue(), described(copy)) == (packed(copier_main.End()), described(volume))
 
 
 async def send(node: Node, volume: Path) -> None:
