@@ -18,6 +18,7 @@ mod quorum;
 mod reuse;
 mod splice;
 mod tokens;
+mod tree;
 
 use pyo3::prelude::*;
 
@@ -36,6 +37,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     splice::register(module)?;
     reuse::register(module)?;
     host::register(module)?;
+    tree::register(module)?;
     mesh::register(module)?;
     quorum::register(module)?;
     Ok(())

@@ -1,27 +1,35 @@
-"""Writes the entries of a tree into a directory, and counts what its file system does not keep."""
+"""Writes the entries of a tree into a directory, and counts what its file system does not keep.
+
+The extension describes each file, and writes small ones (``native/host/src/tree``).
+"""
 
 from __future__ import annotations
 
 import contextlib
 import errno
 import os
-import stat
 from collections import Counter
 from collections.abc import Iterable
-from typing import IO, Final
+from typing import Final
 
 from swarmlet.system.private_files import release_pages, sync_file_system
 from swarmlet.transfer.holes import data_ranges
-from swarmlet.transfer.messages import Entry, EntryKind
+from swarmlet.transfer.listing_changes import Stale
+from swarmlet.transfer.messages import SMALL, Entry, EntryKind
 from swarmlet.transfer.tree_reader import KINDS, Item
 
 _TYPES: Final = {kind: bits for bits, kind in KINDS.items()}
 _DEVICES: Final = frozenset({EntryKind.CHARACTER_DEVICE, EntryKind.BLOCK_DEVICE})
 _ACCESS_LISTS: Final = (b"system.posix_acl_access", b"system.posix_acl_default")
-#: A change of the owner removes this attribute, and these bits of all but directories.
-_CAPABILITIES: Final = b"security.capability"
-_AS_OWNER: Final = stat.S_ISUID | stat.S_ISGID
+_LOSSES: Final = {
+    "access-list": "the ACL", "attributes": "the extended attributes", "permissions": "the permissions",
+    "time": "the modification time",
+}  # fmt: skip
+#: Small files are written together, after so many of them or so many bytes.
+_GATHERED_FILES, _GATHERED_BYTES = 256, 256 * 1024
 _SHOWN: Final = 120
+_NEW_FILE: Final = os.O_WRONLY | os.O_CREAT | os.O_EXCL
+_FILE, _DIRECTORY = EntryKind.FILE, EntryKind.DIRECTORY
 #: The disk begins to write a large file after each of so many chunks.
 _CHUNKS_AT_A_TIME: Final = 8
 
@@ -30,13 +38,16 @@ class OwnerError(Exception):
     """This machine has no such user or group; the text is ``UID:GID``."""
 
 
-def write_directory(items: Iterable[Item], path: str, user: int | None = None) -> tuple[str, ...]:
+def write_directory(
+    items: Iterable[Item], path: str, user: int | None = None, stale: Stale | None = None
+) -> tuple[str, ...]:
     """Write a tree into the empty or new directory ``path``; it is on the disk when this returns.
 
     Args:
         items: The entries, which ``listing.py`` has checked.
         path: The directory.
         user: The owner of all files; without it each keeps its own.
+        stale: What is in the way, if the directory has a tree already and ``items`` are its changes.
 
     Returns:
         What was not kept, each kind with its count and an example.
@@ -46,13 +57,19 @@ def write_directory(items: Iterable[Item], path: str, user: int | None = None) -
         OwnerError: A file cannot get its owner.
     """
     writer, folders = _Writer(os.fsencode(path), user), []
+    if stale is not None:
+        writer.clear(stale)
     for item in items:
-        if not writer.create(item):
-            continue
-        if item.entry.kind is EntryKind.DIRECTORY:
-            folders.append(item.entry)
-        elif item.entry.kind is not EntryKind.HARD_LINK:
-            writer.describe(item.entry)
+        entry = item.entry
+        if entry.kind is _FILE:
+            writer.write_file(entry, item.content() if item.content else ())
+        elif not writer.create(entry):
+            pass
+        elif entry.kind is _DIRECTORY:
+            folders.append(entry)
+        elif entry.kind is not EntryKind.HARD_LINK:
+            writer.describe(entry)
+    writer.write_gathered()
     # A directory may be read-only, and each new file in it changes its time and inherits its access list.
     for entry in reversed(folders):
         writer.describe(entry)
@@ -64,9 +81,14 @@ class _Writer:
     """Writes the files of one tree."""
 
     def __init__(self, root: bytes, user: int | None) -> None:
-        self._root = root
-        self._user = user
+        from swarmlet._native import TreeWriter  # noqa: PLC0415 - clients on all systems load this module
+
+        self._root, self._native = root + b"/", TreeWriter(root, user)
+        self._gathered: list[tuple[Entry, bytes]] = []
+        self._gathered_bytes = 0
         self._left_out = set[bytes]()
+        #: The directories that are there already.
+        self._present = set[bytes]()
         self._counts = Counter[str]()
         self._examples: dict[str, bytes] = {}
 
@@ -82,12 +104,55 @@ class _Writer:
         self._examples.setdefault(what, entry.path)
 
     def _path_of(self, path: bytes) -> bytes:
-        return os.path.join(self._root, path)  # noqa: PTH118 - bytes
+        return self._root + path
 
-    def create(self, item: Item) -> bool:
-        """Create a file with its content; return false if it cannot be made here."""
-        entry, target = item.entry, self._path_of(item.entry.path)
+    def clear(self, stale: Stale) -> None:
+        """Remove the entries that are in the way, and make directories that change as new ones are."""
+        for entry in stale.opened:
+            target = self._path_of(entry.path)
+            os.chmod(target, 0o700)  # noqa: PTH101 - bytes
+            for name in entry.attributes:
+                try:
+                    os.removexattr(target, name, follow_symlinks=False)
+                except OSError as failure:
+                    if failure.errno != errno.ENODATA:
+                        raise
+            self._present.add(entry.path)
+        for entry in stale.removed:
+            (os.rmdir if entry.kind is _DIRECTORY else os.unlink)(self._path_of(entry.path))
+            self._present.discard(entry.path)
+
+    def write_file(self, entry: Entry, chunks: Iterable[bytes]) -> None:
+        """Create a regular file with its content, and describe it; a small one may wait for others."""
+        if entry.size < SMALL and not entry.holes:
+            if len(data := b"".join(chunks)) == entry.size:
+                self._gathered.append((entry, data))
+                self._gathered_bytes += entry.size + sum(map(len, entry.attributes.values()))
+                if len(self._gathered) >= _GATHERED_FILES or self._gathered_bytes >= _GATHERED_BYTES:
+                    self.write_gathered()
+                return
+            chunks = (data,)
+        self.write_gathered()
+        file = os.open(self._path_of(entry.path), _NEW_FILE, 0o600)
+        try:
+            _fill(file, entry, chunks)
+        finally:
+            os.close(file)
+        self.describe(entry)
+
+    def write_gathered(self) -> None:
+        """Write the small files that wait."""
+        files, self._gathered, self._gathered_bytes = self._gathered, [], 0
+        for index, losses in self._native.write_files(files) if files else ():
+            self._count(losses, files[index][0])
+
+    def create(self, entry: Entry) -> bool:
+        """Create an entry that is no regular file; return false if it cannot be made here."""
+        self.write_gathered()
+        target = self._path_of(entry.path)
         match entry.kind:
+            case EntryKind.DIRECTORY if entry.path in self._present:
+                pass
             case EntryKind.DIRECTORY if not entry.path:
                 os.makedirs(target, 0o700, exist_ok=True)  # noqa: PTH103 - bytes
                 for name in _ACCESS_LISTS:  # those of its parent
@@ -95,9 +160,6 @@ class _Writer:
                         os.removexattr(target, name)
             case EntryKind.DIRECTORY:
                 os.mkdir(target, 0o700)  # noqa: PTH102 - bytes
-            case EntryKind.FILE:
-                with open(target, "xb", opener=_private) as file:
-                    _fill(file, item)
             case EntryKind.SYMLINK:
                 os.symlink(entry.link, target)  # noqa: PTH211 - bytes
             case EntryKind.HARD_LINK if entry.link not in self._left_out:
@@ -109,68 +171,29 @@ class _Writer:
         return True
 
     def describe(self, entry: Entry) -> None:
-        """Give a file its attributes, mode, owner and time, in an order that needs the fewest rights."""
-        target, is_link = self._path_of(entry.path), entry.kind is EntryKind.SYMLINK
-        late = 0 if entry.kind is EntryKind.DIRECTORY else entry.mode & _AS_OWNER
-        # An access list may take the right to set others.
-        names = sorted(entry.attributes.keys() - {_CAPABILITIES}, key=_ACCESS_LISTS.__contains__)
-        refused = [name for name in names if not _set_attribute(target, name, entry)]
-        if not is_link:
-            os.chmod(target, entry.mode & ~late)  # noqa: PTH101 - bytes
-        is_owned = self._set_owner(target, entry)
-        if late and is_owned and not is_link:
-            os.chmod(target, entry.mode)  # noqa: PTH101 - bytes
-        # A process must not get rights on its machine from a file that another machine sent.
-        has_rights = _CAPABILITIES in entry.attributes
-        if has_rights and not (self._user is None and _set_attribute(target, _CAPABILITIES, entry)):
-            refused.append(_CAPABILITIES)
-        with contextlib.suppress(OverflowError):  # a 32-bit time
-            os.utime(target, ns=(entry.mtime_ns, entry.mtime_ns), follow_symlinks=False)
-        self._compare(entry, os.lstat(target), refused)
+        """Give a file its attributes, mode, owner and time."""
+        self._count(self._native.describe(entry), entry)
 
-    def _set_owner(self, target: bytes, entry: Entry) -> bool:
-        """Set the owner; return false if the file stays root's, though it should not."""
-        uid, gid = (entry.uid, entry.gid) if self._user is None else (self._user, self._user)
-        try:
-            if self._user != os.geteuid():
-                os.chown(target, uid, gid, follow_symlinks=False)
-        except OSError as failure:
-            if self._user is not None:  # without other users, replicas run as this process does
-                return False
-            if failure.errno not in {errno.EINVAL, errno.EPERM}:
-                raise
-            raise OwnerError(f"{uid}:{gid}") from None
-        return True
-
-    def _compare(self, entry: Entry, status: os.stat_result, refused: list[bytes]) -> None:
-        if any(name in _ACCESS_LISTS for name in refused):
-            self._lose("the ACL", entry)
-        if any(name not in _ACCESS_LISTS for name in refused):
-            self._lose("the extended attributes", entry)
-        if entry.kind is not EntryKind.SYMLINK and stat.S_IMODE(status.st_mode) != entry.mode:
-            self._lose("the permissions", entry)
-        if status.st_mtime_ns // 1_000_000_000 != entry.mtime:  # some file systems keep no fractions
-            self._lose("the modification time", entry)
+    def _count(self, losses: list[str], entry: Entry) -> None:
+        if "owner" in losses:
+            raise OwnerError(f"{entry.uid}:{entry.gid}")
+        for loss in losses:
+            self._lose(_LOSSES[loss], entry)
 
 
-def _private(path: str | bytes, flags: int) -> int:
-    return os.open(path, flags, 0o600)
-
-
-def _fill(file: IO[bytes], item: Item) -> None:
+def _fill(file: int, entry: Entry, chunks: Iterable[bytes]) -> None:
     """Write the content of a file between its holes."""
-    ranges, left = data_ranges(item.entry), 0
-    for count, data in enumerate(item.content() if item.content else (), 1):
+    ranges, offset, left = data_ranges(entry), 0, 0
+    for count, data in enumerate(chunks, 1):
         rest = memoryview(data)
         while rest:
             if not left:
                 offset, left = next(ranges)
-                file.seek(offset)
-            written = file.write(rest[:left])
-            rest, left = rest[written:], left - written
+            written = os.pwrite(file, rest[:left], offset)
+            rest, offset, left = rest[written:], offset + written, left - written
         if count % _CHUNKS_AT_A_TIME == 0:
             release_pages(file)
-    file.truncate(item.entry.size)
+    os.ftruncate(file, entry.size)
 
 
 def _make_special(entry: Entry, target: bytes) -> bool:
@@ -182,13 +205,5 @@ def _make_special(entry: Entry, target: bytes) -> bool:
     except PermissionError:
         if entry.kind not in _DEVICES:
             raise
-        return False
-    return True
-
-
-def _set_attribute(target: bytes, name: bytes, entry: Entry) -> bool:
-    try:
-        os.setxattr(target, name, entry.attributes[name], follow_symlinks=False)
-    except OSError:
         return False
     return True

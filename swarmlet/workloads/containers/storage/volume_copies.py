@@ -10,6 +10,7 @@ from functools import partial
 from typing import Any, NamedTuple, Protocol
 from urllib.parse import quote
 
+from swarmlet._native import KnownFiles
 from swarmlet.config.load import in_container
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_targets import CopiedFolder
@@ -17,6 +18,7 @@ from swarmlet.model.names import few
 from swarmlet.model.volumes import Key
 from swarmlet.transfer.copier_main import Merged
 from swarmlet.transfer.engine_volumes import Copier, Mount, copier, mount_to_read, remove_copier
+from swarmlet.transfer.listing_changes import Stale
 from swarmlet.transfer.staging import unwritable
 from swarmlet.transfer.threads import in_thread
 from swarmlet.transfer.tree_merge import Overlaid
@@ -25,21 +27,26 @@ from swarmlet.transfer.tree_writer import OwnerError
 from swarmlet.workloads.containers.engine import Engine
 from swarmlet.workloads.containers.storage.volumes import EngineVolumes, ask_engine
 from swarmlet.workloads.persistence import unfinished_copies
+from swarmlet.workloads.persistence.eviction import measure_below
 
 
 class Pass(Protocol):
     """Reads a volume once."""
 
-    def __call__(self, *, in_use: bool) -> Iterator[Item]:
+    def __call__(self, *, in_use: bool, known: KnownFiles | None = None) -> Iterator[Item]:
         """Yield its entries, as ``directory_items`` does; this blocks."""
         ...
 
 
 class Incoming(NamedTuple):
-    """A tree for a volume: the engine's name of the ``current`` volume, if any, and its entries."""
+    """A tree for a volume: the engine's name of the ``current`` volume, if any, and its entries.
+
+    With ``stale`` the entries are changes to the current volume.
+    """
 
     current: str
     items: Callable[[], Iterable[Item]]
+    stale: Stale | None = None
 
 
 class Copied(NamedTuple):
@@ -77,8 +84,16 @@ class VolumeCopies:
         async with contextlib.AsyncExitStack() as running:
             if mounts:
                 reader = await running.enter_async_context(self._copier(mounts, writes=False))
-                passes |= {name: partial(reader.items, number) for number, name in enumerate(mounts)}
+                passes |= {
+                    name: partial(_read_by_copier, reader, number) for number, name in enumerate(mounts)
+                }
             yield passes
+
+    async def measure_content(self, name: str) -> int | None:
+        """Return about the bytes in the files of a volume; ``None`` if this agent cannot read them itself."""
+        found = await ask_engine(self._engine, "GET", f"/volumes/{quote(name)}")
+        place = found and await own_directory(self._engine, found)
+        return (await asyncio.to_thread(measure_below, place))[1] if place else None
 
     @contextlib.asynccontextmanager
     async def folder_reader(self, key: Key, path: str) -> AsyncIterator[Pass]:
@@ -87,7 +102,7 @@ class VolumeCopies:
             yield partial(directory_items, await asyncio.to_thread(os.path.realpath, path))
             return
         async with self._copier({self._volumes.name_of(key): Mount("bind", path)}, writes=False) as reader:
-            yield partial(reader.items, 0)
+            yield partial(_read_by_copier, reader, 0)
 
     async def overlay(self, key: Key, path: str, items: Iterable[Item], how: CopiedFolder) -> Overlaid:
         """Write a tree over the host folder that a volume stands for; raise as :meth:`write`."""
@@ -125,6 +140,24 @@ class VolumeCopies:
                 }
             unfinished.pop_all()
         return copied
+
+    async def update(self, trees: Mapping[Key, Incoming]) -> tuple[str, ...]:
+        """Write changes into volumes that were written and not yet used; return what was not kept.
+
+        Raises:
+            SwarmletError: ``SWL-571``: the disk is full; ``SWL-576``: a change cannot be written.
+        """
+        await self._engine.connect()
+        mounts = {tree.current: Mount("volume", tree.current) for tree in trees.values()}
+        losses: tuple[str, ...] = ()
+        async with self._copier(mounts, writes=True) as writer:
+            for number, (key, tree) in enumerate(trees.items()):
+                losses += await in_thread(partial(_write, writer, number, key, tree), writer.abort)
+        return losses
+
+    async def has(self, name: str) -> bool:
+        """Return whether the engine has a volume: a prune removes those that no container uses."""
+        return await self._volumes.has(name)
 
     async def merge(self, folders: Mapping[str, str]) -> Merged:
         """Copy volumes into folders of the node, given by the engine's name of each volume.
@@ -199,13 +232,23 @@ async def running_copier(
         await in_thread(running.close)
 
 
+def _read_by_copier(
+    reader: Copier,
+    mount: int,
+    *,
+    in_use: bool,
+    known: KnownFiles | None = None,  # noqa: ARG001 - a copier reads all files
+) -> Iterator[Item]:
+    return reader.items(mount, in_use=in_use)
+
+
 def _copier_name(volume: str) -> str:
     return f"{volume}-copying"
 
 
 def _write(writer: Copier, number: int, key: Key, tree: Incoming) -> tuple[str, ...]:
     try:
-        return writer.write(number, tree.items())
+        return writer.write(number, tree.items(), tree.stale)
     except OwnerError as owner:
         raise _without_owner(f"{key[0]}/{key[2]}", owner) from None
     except OSError as failure:
