@@ -99,7 +99,8 @@ def sweep(data_dir: str) -> None:
     """Remove the transfers that nobody has continued for a day."""
     with contextlib.suppress(OSError):
         for transfer in _directory(data_dir).iterdir():
-            is_old = transfer.suffix != _SPARE and transfer.stat().st_mtime < time.time() - KEPT_S
+            # A volume that waits for its place has the modification time of its original.
+            is_old = transfer.suffix != _SPARE and transfer.stat().st_ctime < time.time() - KEPT_S
             if transfer.suffix == ".draft" and is_old:
                 with contextlib.suppress(BlockingIOError), _locking(transfer):  # an earlier agent left it
                     _native.remove_tree(str(transfer))

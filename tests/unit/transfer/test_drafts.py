@@ -7,6 +7,7 @@ import io
 import os
 import socket
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from hypothesis import given, settings
@@ -153,9 +154,15 @@ async def test_no_sweep_takes_a_draft_until_it_is_given_up(volume: Path, tmp_pat
     node = Node(tmp_path / "node")
     (draft,) = await write_draft(node, volume)
     (left := draft.parent.with_name("earlier.draft")).mkdir()
-    for folder in (draft, draft.parent, left):
-        os.utime(folder, (0, 0))
-    unfinished_copies.sweep(str(node.directory))
+    with mock.patch.object(unfinished_copies, "KEPT_S", -60):
+        unfinished_copies.sweep(str(node.directory))
     assert ((draft / "a/0").read_text(), left.exists()) == ("a0", False)
     async with node.transfers.serve(DraftTarget("restore")):
-        assert node.leftovers() == ["restore"]
+        assert node.leftovers() == []
+
+
+def test_no_sweep_takes_a_volume_that_was_just_written_from_old_files(tmp_path: Path) -> None:
+    (written := unfinished_copies.make(str(tmp_path)) / "restore.0").mkdir()
+    os.utime(written, (0, 0))
+    unfinished_copies.sweep(str(tmp_path))
+    assert written.exists()
