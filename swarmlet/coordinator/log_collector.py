@@ -114,6 +114,11 @@ class LogCollector:
         has_ended = all(record.state in TERMINAL for record in records)
         return has_ended and any(task is not None and not task.done() for task in tasks)
 
+    def list_live_tags(self, workload_id: str) -> set[str]:
+        """Return the tags of the replicas of a workload whose output was not read completely."""
+        records = self._cluster.of_workload(workload_id)
+        return {f"{one.replica}.{one.epoch}" for one in records if one.assignment_id not in self._finished}
+
     async def unsent_lines(
         self, workload_id: str, replica: int | None, seen: Seen
     ) -> tuple[list[Line], set[str]]:

@@ -80,12 +80,17 @@ class Line(NamedTuple):
     @property
     def replica(self) -> int:
         """The number of the replica; -1 for a line without a replica."""
-        return -1 if self.tag == NOBODY else int(self.tag.partition(".")[0])
+        return replica_of(self.tag)
 
     @property
     def is_gap(self) -> bool:
         """Whether it is a remark that stands for output which is gone."""
         return self.kind is LineKind.NOTE and _GAP.search(self.text) is not None
+
+
+def replica_of(tag: str) -> int:
+    """Return the number of the replica that a tag names; -1 for the tag of lines without a replica."""
+    return -1 if tag == NOBODY else int(tag.partition(".")[0])
 
 
 def beginning_of(step: str) -> str:
@@ -207,12 +212,17 @@ class Reader:
         """
         *complete, self._rest = (self._rest + data).split(b"\n")
         for line in complete:
-            yield _decode(line)
+            yield decode(line)
         if len(self._rest) > LONGEST + _HEAD:
             raise UnreadableError("a log line is not terminated")
 
 
-def _decode(data: bytes) -> Line:
+def decode(data: bytes) -> Line:
+    """Return the line that some bytes without a line feed encode.
+
+    Raises:
+        UnreadableError: The bytes are no line.
+    """
     match = _LINE.match(data)
     if match is None:
         raise UnreadableError("the data is not a valid log line")

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict, deque
-from collections.abc import AsyncGenerator, Callable, Collection
+from collections.abc import AsyncGenerator, Callable, Collection, Iterator
 from typing import NamedTuple
 
 from swarmlet.coordinator.log_collector import LogCollector
-from swarmlet.coordinator.log_store import BEGINNING
+from swarmlet.coordinator.log_store import BEGINNING, LogStore, Mark
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
 from swarmlet.model.log_lines import Joiner, Line, LineKind, Range, Seen, encode
+from swarmlet.model.log_tail import Tail, order_replicas, select_last
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
 
@@ -20,6 +21,8 @@ _NAMED = 3
 #: Seconds between two checks for newly kept lines, and the checks without any after which a node is given up.
 _LOOK_S = 0.1
 _QUIET_LOOKS = 30
+#: Lines of a tail that are handled before other requests get their turn.
+_BATCH = 2000
 
 
 def not_here_yet(
@@ -67,7 +70,8 @@ async def kept_lines(
     """
     tails: defaultdict[int, deque[Line]] = defaultdict(lambda: deque(maxlen=wanted.tail))
     joiner = Joiner()  # the tail counts lines, not their parts
-    async for lines in _batches(kept, wanted, seen, silent):
+    order: list[int] = []
+    async for lines in _batches(kept, wanted, seen, silent, order):
         batch = []
         for line in lines:
             seen.add_stored(line)
@@ -82,21 +86,29 @@ async def kept_lines(
     for line in joiner.rest():
         tails[line.replica].append(line)
     if tails:
-        newest = sorted((line for lines in tails.values() for line in lines), key=lambda line: line.at_ms)
+        last = (line for replica in dict.fromkeys((*order, *tails)) for line in tails[replica])
+        newest = sorted(last, key=lambda line: line.at_ms)
         yield b"".join(map(encode, newest))
 
 
 async def _batches(
-    kept: KeptSource, requested: Range, seen: Seen, silent: set[str] | None
+    kept: KeptSource, requested: Range, seen: Seen, silent: set[str] | None, order: list[int]
 ) -> AsyncGenerator[list[Line], None]:
-    """Yield the kept lines, and then the nodes' lines that are not in ``seen``."""
+    """Yield the kept lines, and then the nodes' lines that are not in ``seen``.
+
+    For a tail, earlier lines are left out, and ``order`` gets the replicas in the order of their first lines.
+    """
     collecting, workload_id, replica, goes_on = kept
-    begin, quiet = BEGINNING, 0
+    begin, quiet, since_ms = BEGINNING, 0, requested.since_ms or 0
     while True:
         follows, has_more = goes_on(), collecting.reads_rest(workload_id)
         end = await collecting.stored_end(workload_id)
         quiet = 0 if follows or end != begin else quiet + 1
-        batches = collecting.logbook.read(workload_id, requested.since_ms or 0, begin, end)
+        if requested.tail is not None and begin == BEGINNING:
+            tail = Tail(requested.tail, since_ms, replica, collecting.list_live_tags(workload_id))
+            batches = _read_tail(collecting.logbook, workload_id, tail, end, order)
+        else:
+            batches = collecting.logbook.read(workload_id, since_ms, begin, end)
         while end != begin and (lines := await asyncio.to_thread(next, batches, None)) is not None:
             yield lines
         if not (follows or has_more) or quiet > _QUIET_LOOKS or collecting.is_stuck(workload_id):
@@ -107,3 +119,14 @@ async def _batches(
         newer, unanswered = await collecting.unsent_lines(workload_id, replica, seen)
         silent |= unanswered
         yield newer
+
+
+def _read_tail(
+    logbook: LogStore, workload_id: str, tail: Tail, end: Mark, order: list[int]
+) -> Iterator[list[Line]]:
+    """Yield the stored lines that a tail needs, and add the replicas to ``order``. Blocks on the disk."""
+    stored = logbook.list_blocks(workload_id, tail.since_ms, end)
+    order += order_replicas(stored, tail)
+    lines = select_last(stored, tail)
+    for begin in range(0, len(lines), _BATCH):
+        yield lines[begin : begin + _BATCH]
