@@ -345,7 +345,7 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
             has_data = item.spec.volumes or (item.spec.together and item.spec.together.after)
             slow = "migrating data" if has_data else "starting slowly"
             waits += f"; the service may be {slow}, and has until the update deadline;  {revert}"
-        return ChangeStatus(f"{runs}{watched}{waits}")
+        return ChangeStatus(f"{runs}{watched}{waits or _describe_step(item, update)}")
     if update.obstacle is Obstacle.IMAGE:
         return ChangeStatus(f"{runs}: {update.why}")
     patience_s = _PATIENCE_S[update.obstacle]
@@ -357,6 +357,20 @@ def _exchange_status(item: WorkloadView, update: UpdateView) -> ChangeStatus:
         said = f"{runs}, and {rest} when their nodes are back: {update.why}"
         return ChangeStatus(said, End.THROUGH, patience_s)
     return ChangeStatus(f"{runs} and is waiting: {update.why}", End.WAITS, patience_s)
+
+
+def _describe_step(item: WorkloadView, update: UpdateView) -> str:
+    """Return what an update that nothing hinders waits for, as the end of a sentence."""
+    online = [one for one in item.assignments if one.node_state is not NodeState.DOWN]
+    new = [one for one in online if one.version == update.version and not (one.stop or one.state in TERMINAL)]
+    if any(one.stop and one.state not in TERMINAL and one.version != update.version for one in online):
+        return "; waiting for the previous version to stop"
+    if any(one.state is not AssignmentState.RUNNING for one in new):
+        return "; waiting for it to start"
+    if any(one.healthy is False for one in new):
+        return "; waiting for it to become healthy"
+    steady_s = item.spec.update.healthy_for_s
+    return f"; checking that it stays up for {steady_s:g} s" if new and steady_s else ""
 
 
 def _tasks(item: WorkloadView) -> ChangeStatus:

@@ -129,6 +129,21 @@ def test_an_update_is_followed_to_its_end(
     assert (None if error is None else error.code) == (codes.get(end) if end else None)
 
 
+@pytest.mark.parametrize(
+    ("replicas", "step"),
+    [
+        (here(version=3, stop=True), "; waiting for the previous version to stop"),
+        (here(version=4, state=AssignmentState.PREPARING), "; waiting for it to start"),
+        (here(version=3) + here(version=4, healthy=False), "; waiting for it to become healthy"),
+        (here(version=3) + here(version=4), "; checking that it stays up for 10 s"),
+        (here(version=3, stop=True, node_state=NodeState.DOWN), ""),
+    ],
+)
+def test_an_update_says_what_it_waits_for(replicas: tuple[AssignmentView, ...], step: str) -> None:
+    item = msgspec.structs.replace(exchanged(Phase.ROLLING, 4), assignments=replicas)
+    assert change_status(change(Change.UPDATE, 4), item).said == f"version 4 runs on 0 of 1 replicas{step}"
+
+
 def test_a_version_that_failed_is_over_when_the_one_before_does_not_run_either() -> None:
     coming = here(restarts=3, state=AssignmentState.PREPARING, reason="exit code 2")
     item = exchanged(Phase.REVERTING, 3, 4)
