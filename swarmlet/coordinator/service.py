@@ -30,6 +30,7 @@ from swarmlet.coordinator.host.addresses import reached_at
 from swarmlet.coordinator.host.listeners import listen
 from swarmlet.coordinator.host.own_address import KnownAddress, OwnAddress
 from swarmlet.coordinator.http import sockets
+from swarmlet.coordinator.layer_checks import LayerChecks
 from swarmlet.coordinator.nodes.connections import node_bytes
 from swarmlet.coordinator.nodes.expired_certificates import ExpiredCertificates
 from swarmlet.coordinator.nodes.heard_nodes import Attendance
@@ -124,6 +125,7 @@ class Coordinator:
         self._ending = Ending.TOLD
         self._own_address = OwnAddress(wiring.config.directory)
         self._marks = contextlib.ExitStack()
+        self._layer_checks = LayerChecks()
         self._notes = list(wiring.config.notes)
         self._api_notes: list[Note] = []
         self._parts = self._list_parts()
@@ -213,6 +215,7 @@ class Coordinator:
             for loop in loops:
                 loop.cancel()
             self._marks.close()
+            self._layer_checks.close()
             await wiring.link.stop()
             await wiring.downloads.stop()
             wiring.enrollment.close()
@@ -341,6 +344,7 @@ class Coordinator:
             keys=wiring.data_keys,
             keep_keys=wiring.keep_keys,
             content=wiring.content,
+            layer_checks=self._layer_checks,
             publishing=wiring.publishing,
             network=wiring.members.network.state,
             transfers=wiring.transfers,

@@ -99,6 +99,24 @@ def read_platform(config: bytes) -> Platform:
     return decoding.from_json(config, Platform)
 
 
+class _RootFs(msgspec.Struct, frozen=True):
+    diff_ids: tuple[str, ...] | None = None
+
+
+class _Config(msgspec.Struct, frozen=True):
+    rootfs: _RootFs | None = None
+
+
+def read_plain_digests(config: bytes) -> list[str]:
+    """Return the digests of an image's layers without their compression, as the cluster writes digests.
+
+    Raises:
+        ValueError: The file is no configuration.
+    """
+    rootfs = decoding.from_json(config, _Config).rootfs or _RootFs()
+    return [digest.removeprefix("sha256:") for digest in rootfs.diff_ids or ()]
+
+
 #: Platforms that the processors of nodes run. Processors without a row are not judged.
 _RUNS: Final = {
     "x86_64": ("linux/amd64", "linux/386"),

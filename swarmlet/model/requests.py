@@ -22,6 +22,9 @@ from swarmlet.model.workload import MOST_REPLICAS
 from swarmlet.model.workload_requests import MOST_WORKLOADS, SubmitRequest
 
 _LONG_LIFE_S = 10 * 365 * 86400
+#: Most layers that one request asks for.
+MOST_LAYERS = 1000
+_Digest = Annotated[str, limits(pattern=r"\A[0-9a-f]{64}\Z", takes="a SHA-256 in hex")]
 _LIFE = {"flag": "--expires", "takes": "1 to 315360000 seconds (1s to 3650d)"}
 _NETWORK = {"takes": "a network such as 10.1.0.0/16, at most 63 characters"}
 _PLACE = {"takes": "HOST:PORT, at most 261 characters"}
@@ -144,8 +147,15 @@ class ImageRequest(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     name: Annotated[str, limits(min_length=1, max_length=512)]
-    digest: Annotated[str, limits(pattern=r"\A[0-9a-f]{64}\Z", takes="a SHA-256 in hex")]
+    digest: _Digest
     merge: bool = False
+
+
+class LayersRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """``POST /v1/layers``: the digests of the unpacked ``layers`` of an image to push as ``name``."""
+
+    name: Annotated[str, limits(min_length=1, max_length=512)]
+    layers: Annotated[tuple[_Digest, ...], limits(max_length=MOST_LAYERS)]
 
 
 class SecretRequest(msgspec.Struct, frozen=True, kw_only=True):

@@ -38,6 +38,22 @@ class ImageList(View, frozen=True, kw_only=True):
     items: tuple[ImageView, ...]
 
 
+class KnownLayer(msgspec.Struct, frozen=True, gc=False):
+    """A stored layer of an image: its SHA-256 in hex and its bytes, unpacked and as it is stored."""
+
+    plain_digest: str
+    plain_size: int
+    digest: str
+    size: int
+
+
+class LayerList(View, frozen=True, kw_only=True):
+    """Stored layers, packed with gzip. While the coordinator ``is_checking`` some, the client asks again."""
+
+    items: tuple[KnownLayer, ...]
+    is_checking: bool = False
+
+
 class SecretView(View, frozen=True, kw_only=True):
     """A secret that was set; ``updated`` are the workloads that got a new version because of it.
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from swarmlet.client.transport import Routes, part
-from swarmlet.model.uploads import ImageList, ImageView
+from swarmlet.model.uploads import ImageList, ImageView, LayerList
 
 if TYPE_CHECKING:
-    from swarmlet.model.requests import ImageRequest
+    from swarmlet.model.requests import ImageRequest, LayersRequest
 
 
 class ImagesRoutes(Routes):
@@ -17,6 +17,10 @@ class ImagesRoutes(Routes):
     def list(self) -> ImageList:
         """Return the pushed images."""
         return self._transport.get(ImageList, "/v1/images")
+
+    def find_layers(self, request: LayersRequest) -> LayerList:
+        """Return those layers of an image that pushed images have."""
+        return self._transport.change(LayerList, "POST", "/v1/layers", request)
 
     def push(self, request: ImageRequest) -> ImageView:
         """Give a name to an image whose content was uploaded."""

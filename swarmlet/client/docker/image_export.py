@@ -4,6 +4,9 @@ There are two forms, and most archives are both: a list of layers in ``manifest.
 an OCI layout with ``index.json``, whose parts are files named by their digests. Layers come plain or packed.
 This module packs plain layers, each time into the same bytes, so that an unchanged layer keeps its digest.
 Docker unpacks zstd only since 23.0, so such layers are packed anew where the program ``zstd`` is installed.
+
+A file that seems to be a layer which the cluster has is passed over unread. Its name or size is only a hint:
+the image's configuration, which may come last, decides which layer belongs at its place.
 """
 
 from __future__ import annotations
@@ -15,15 +18,17 @@ import subprocess
 import tarfile
 import tempfile
 import zlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import IO, Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
 from swarmlet import decoding
+from swarmlet.client.docker.forward_file import ForwardFile
 from swarmlet.client.uploads import Brought
 from swarmlet.model import oci
 from swarmlet.model.tar_limits import BoundedTar
+from swarmlet.model.uploads import KnownLayer
 
 #: First bytes of packed layers.
 _GZIP, _ZSTD = b"\x1f\x8b", b"\x28\xb5\x2f\xfd"
@@ -35,6 +40,8 @@ _CHUNK: Final = 1024 * 1024
 _LEVEL: Final = 6
 #: Links that are followed from one name of a layer to its file.
 _MOST_LINKS: Final = 5
+#: Bytes from which a layer is recognised by its size alone. Smaller ones often have the same size.
+_TELLING_SIZE: Final = 128 * 1024
 
 #: Uploads a file of the archive, which is gone after the call.
 Bring = Callable[[IO[bytes]], Brought]
@@ -45,6 +52,14 @@ _T = TypeVar("_T")
 
 class UnusableError(Exception):
     """The archive has no usable image; the text says what is wrong with it."""
+
+
+class MistakenError(Exception):
+    """The files with these ``names`` were passed over, but the cluster does not have them."""
+
+    def __init__(self, names: Collection[str]) -> None:
+        super().__init__(names)
+        self.names = names
 
 
 class Layer(NamedTuple):
@@ -83,8 +98,20 @@ class _Saved(msgspec.Struct, frozen=True, rename="pascal"):
 class Archive:
     """The parts of an archive: small texts are kept, layers are uploaded as they arrive."""
 
-    def __init__(self, bring: Bring, report: Callable[[Brought], None]) -> None:
-        """Upload parts with ``bring``, and call ``report`` after each layer."""
+    def __init__(
+        self,
+        bring: Bring,
+        report: Callable[[Brought], None],
+        known: Collection[KnownLayer] = (),
+        needed: Collection[str] = (),
+    ) -> None:
+        """Upload parts with ``bring``, and call ``report`` for each layer.
+
+        Files that seem to be ``known`` layers are not read, unless their names are among the ``needed`` ones.
+        """
+        self._known = {layer.plain_digest: layer for layer in known}
+        self._needed = needed
+        self._passed: set[str] = set()
         self._bring = bring
         self._report = report
         self._texts: dict[str, bytes] = {}
@@ -98,7 +125,8 @@ class Archive:
             UnusableError: The stream is no archive, or is cut short.
         """
         try:
-            with BoundedTar.open(fileobj=stream, mode="r|") as archive:
+            forward: Any = ForwardFile(stream)
+            with BoundedTar.open(fileobj=forward, mode="r:") as archive:
                 for member in archive:
                     name = posixpath.normpath(member.name)
                     if member.issym():
@@ -107,6 +135,8 @@ class Archive:
                         )
                     elif member.islnk():
                         self._links[name] = posixpath.normpath(member.linkname)
+                    elif name not in self._needed and seems_known(name, member.size, self._known.values()):
+                        self._passed.add(name)
                     elif member.isfile() and (file := archive.extractfile(member)) is not None:
                         self._add(name, member.size, file)
         except (tarfile.TarError, EOFError) as failure:
@@ -156,11 +186,31 @@ class Archive:
 
         Raises:
             UnusableError: The archive has no image, or some of it is missing.
+            MistakenError: It must be read again.
         """
         images = list(self._indexed()) or list(self._listed())
         if not images:
             raise UnusableError("the exported archive contains no image")
-        return [self._upload_manifest(config, layers) for config, layers in images]
+        mistaken = {name for config, names in images for name in self._identify_passed(config, names)}
+        if mistaken:
+            raise MistakenError(mistaken)
+        return [
+            self._upload_manifest(config, [self._layers[name] for name in names]) for config, names in images
+        ]
+
+    def _identify_passed(self, config: bytes, names: Sequence[str]) -> Iterator[str]:
+        """Take the known layers that a configuration lists for unread files; yield the other files' names."""
+        try:
+            plain_digests = dict(zip(names, oci.read_plain_digests(config), strict=True))
+        except ValueError:
+            plain_digests = {}
+        for name in filter(self._passed.__contains__, names):
+            known = self._known.get(plain_digests.get(name, ""))
+            if known is None:
+                yield name
+            elif name not in self._layers:
+                self._layers[name] = Layer(Brought(known.digest, known.size, 0), "gzip")
+                self._report(self._layers[name].brought)
 
     def _upload_manifest(self, config: bytes, layers: list[Layer]) -> oci.Part:
         """Upload the manifest of an image for one platform; return its entry for an index."""
@@ -185,8 +235,8 @@ class Archive:
     def _upload_text(self, data: bytes) -> Brought:
         return self._bring(io.BytesIO(data))
 
-    def _indexed(self) -> Iterator[tuple[bytes, list[Layer]]]:
-        """Yield configuration and layers of each complete platform of an OCI layout."""
+    def _indexed(self) -> Iterator[tuple[bytes, list[str]]]:
+        """Yield the configuration and the layers' files of each complete platform of an OCI layout."""
         paths = ["index.json"]
         while paths:
             text = self._texts.get(paths.pop())
@@ -197,27 +247,38 @@ class Archive:
             if manifest.config is None:
                 continue
             config = self._texts.get(manifest.config.path)
-            parts = [self._layer(blob.path) for blob in manifest.layers or ()]
+            parts = [self._find_layer(blob.path) for blob in manifest.layers or ()]
             whole = [layer for layer in parts if layer is not None]
             if config is not None and len(whole) == len(parts) and not config.startswith(_NOTES):
                 yield config, whole
 
-    def _listed(self) -> Iterator[tuple[bytes, list[Layer]]]:
-        """Yield configuration and layers of what ``manifest.json`` lists."""
+    def _listed(self) -> Iterator[tuple[bytes, list[str]]]:
+        """Yield the configuration and the layers' files of what ``manifest.json`` lists."""
         for image in _read(self._texts.get("manifest.json", b"[]"), tuple[_Saved, ...]):
             config = self._texts.get(posixpath.normpath(image.config))
-            parts = [self._layer(posixpath.normpath(name)) for name in image.layers or ()]
+            parts = [self._find_layer(posixpath.normpath(name)) for name in image.layers or ()]
             whole = [part for part in parts if part is not None]
             if config is None or len(whole) < len(parts):
                 raise UnusableError("the image archive is missing a part that its manifest lists")
             yield config, whole
 
-    def _layer(self, name: str) -> Layer | None:
+    def _find_layer(self, name: str) -> str | None:
         for _ in range(_MOST_LINKS):
             if name not in self._links:
                 break
             name = self._links[name]
-        return self._layers.get(name)
+        return name if name in self._layers or name in self._passed else None
+
+
+def seems_known(name: str, size: int, known: Collection[KnownLayer]) -> bool:
+    """Return whether a file of an archive has the name and size of a known layer, plain or packed.
+
+    Docker before 25.0 has no digests in its names.
+    """
+    stem = posixpath.basename(name).removesuffix(".tar")
+    if stem == "layer":
+        return size >= _TELLING_SIZE and any(size == layer.plain_size for layer in known)
+    return any((stem, size) in {(one.plain_digest, one.plain_size), (one.digest, one.size)} for one in known)
 
 
 def join(manifests: Sequence[oci.Part], bring: Bring) -> Brought:

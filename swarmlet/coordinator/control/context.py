@@ -18,6 +18,7 @@ from swarmlet.coordinator.control.watches import Watches
 from swarmlet.coordinator.host.own_address import KnownAddress
 from swarmlet.coordinator.joining.minter import Minter
 from swarmlet.coordinator.joining.pairing import PairingService
+from swarmlet.coordinator.layer_checks import LayerChecks
 from swarmlet.coordinator.log_collector import LogCollector
 from swarmlet.coordinator.mesh.hub import Hub
 from swarmlet.coordinator.nodes.members import Members
@@ -137,6 +138,8 @@ class Services:
     watches: Watches = field(default_factory=Watches)
     #: The files that people of a part of the cluster have uploaded.
     possession: Possession = field(default_factory=Possession)
+    #: What the layers of pushed images unpack to.
+    layer_checks: LayerChecks = field(default_factory=LayerChecks)
     #: The renewals of workloads that run only while their clients do.
     client_leases: ClientLeases = field(default_factory=ClientLeases)
     #: Keeps the output of workloads that ask for it.

@@ -18,7 +18,7 @@ import docker.errors
 import pytest
 
 from swarmlet.client.docker.image_export import Archive
-from swarmlet.client.docker.image_upload import _exported
+from swarmlet.client.docker.image_upload import _requested
 from swarmlet.client.uploads import Brought
 from swarmlet.model.spec import Pushed
 from swarmlet.model.workload import Kind, WorkloadSpec, image_of
@@ -65,7 +65,7 @@ def exported(name: str, place: Path, socket: str = "/var/run/docker.sock") -> Wo
         return Brought(digest, (place / digest).stat().st_size, 0)
 
     archive = Archive(bring, lambda _layer: None)
-    with _exported(socket, name) as body:
+    with _requested(socket, name, "get") as body:
         archive.read(body)
     (manifest,) = archive.manifests()
     assert str(manifest.platform) == "linux/amd64"

@@ -118,6 +118,7 @@ FIELDS: Final[Mapping[type, Mapping[str, Class]]] = {
     requests.RenameRequest: {"name": Class.NODE},
     requests.LabelsRequest: {"labels": Class.CLUSTER},
     requests.ImageRequest: {"name": Class.IMAGE, "digest": Class.CONTENT},
+    requests.LayersRequest: {"name": Class.IMAGE, "layers": Class.CONTENT},
     ObjectsRequest: {"objects": Class.CLUSTER, "stop": Class.WORKLOAD},
     NodeUpdateRequest: {"nodes": Class.NODE, "where": Class.NODE},
     backups.MoveRequest: {"node": Class.NODE, "workload": Class.WORKLOAD},

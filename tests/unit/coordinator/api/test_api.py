@@ -302,6 +302,7 @@ NEEDED = {
     ("POST", "/v1/workloads/{ref}/attach"): Role.OPERATOR,
     ("GET", "/v1/content/{digest}"): Role.VIEWER,
     ("PUT", "/v1/content/{digest}"): Role.OPERATOR,
+    ("POST", "/v1/layers"): Role.OPERATOR,
     ("GET", "/v1/images"): Role.VIEWER,
     ("POST", "/v1/images"): Role.OPERATOR,
     ("DELETE", "/v1/images/{name}"): Role.OPERATOR,
