@@ -136,9 +136,9 @@ class _Needs:
         #: The kinds of parts that may be the beginning of a line which was taken, or which never ended.
         self.parts = set(_ENDS) if self.is_shown else set()
 
-    def pass_ends(self, kinds: str) -> None:
-        """Need no earlier parts than lines of these kinds, at which those have ended."""
-        self.parts = {part for part in self.parts if not any(end in kinds for end in _ENDS[part])}
+    def list_ended(self, kinds: str) -> set[LineKind]:
+        """Return the needed kinds of parts that a line of one of these kinds ends."""
+        return {part for part in self.parts if any(end in kinds for end in _ENDS[part])}
 
 
 class _Walk:
@@ -161,7 +161,7 @@ class _Walk:
             if self._is_needed(needs, newest_ms, kinds):
                 wanted[tag.encode()] = needs
             elif needs.parts and newest_ms >= self._tail.since_ms:
-                needs.pass_ends(kinds)
+                needs.parts -= needs.list_ended(kinds)
         for data in reversed(read() if wanted else ()):
             name = data[: data.find(b" ")]
             if name not in wanted:
@@ -169,8 +169,11 @@ class _Walk:
             needs, line = wanted[name], decode(data)
             if self._takes(needs, line):
                 self.taken.append(line)
-            elif not self._is_needed(needs, line.at_ms, kinds := block.tags[line.tag][1]):
-                needs.pass_ends(kinds)
+                continue
+            kinds = block.tags[line.tag][1]
+            # An end among these kinds may be that of a line which was taken, so it has to be found.
+            is_settled = not needs.list_ended(kinds) and needs.parts.isdisjoint(kinds)
+            if is_settled or line.at_ms < self._tail.since_ms:
                 del wanted[name]
                 if not wanted:
                     break
@@ -194,5 +197,5 @@ class _Walk:
             return True
         if is_recent and line.kind in needs.parts:
             return True
-        needs.pass_ends(line.kind)
+        needs.parts -= needs.list_ended(line.kind)
         return False

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from unittest import mock
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from swarmlet.coordinator import log_store
@@ -100,6 +100,9 @@ RANGES = st.builds(Range, tail=st.integers(0, 6), since_ms=st.none() | st.intege
     st.lists(st.tuples(RANGES, st.sampled_from((None, None, 0, 1))), min_size=3, max_size=3),
     st.sampled_from((1, 20, 1000)),
     st.sampled_from((1, 300, 10_000)),
+)
+@example(
+    [Write([("-", 0, kind) for kind in kinds], "") for kinds in ("O", "eo", "o")], [(Range(tail=2), None)], 1, 1
 )
 def test_a_tail_is_the_same_as_from_all_lines(
     history: list[Write], requests: list[tuple[Range, int | None]], block_bytes: int, file_bytes: int
