@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import math
 import secrets
+import time
+from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple
@@ -24,6 +27,9 @@ from swarmlet.model.views import NodeList, WorkloadView
 from swarmlet.model.workload_requests import SubmitRequest
 
 _NAMED: Final = 5
+#: Seconds for which the list of connected nodes is used again: while waiting, and before a task is stopped.
+_NODES_S: Final = 5.0
+_FRESH_S: Final = 0.5
 
 
 class Tasks(NamedTuple):
@@ -110,26 +116,60 @@ def wait_for(api: Api, tasks: Tasks, reporter: Reporter, limit_s: float | None =
     Raises:
         SwarmletError: ``SWL-205`` after ``limit_s``.
     """
+    watch = _Watch(api, tasks)
 
-    def count_running() -> int:
-        online = {one.name for one in api.nodes.list().items if one.state is NodeState.READY}
-        running = 0
-        for node in online.intersection(
-            name for name, one in tasks.items.items() if one.state not in FINISHED
-        ):
-            item = tasks.items[node] = api.workloads.get(tasks.items[node].workload_id)
-            if item.state is WorkloadState.PENDING and item.reason and not item.waits_for:
-                api.workloads.stop(tasks.items.pop(node).workload_id)
-                tasks.refused[node] = item.reason
-            else:
-                running += item.state not in FINISHED
-        return running
+    def make_error(_running: int) -> SwarmletError:
+        return unfinished(
+            f"the task on {watch.count_running(len(tasks.items))} nodes", limit_s or 0, "stratoswarm ps"
+        )
 
     wait_until(
-        count_running,
+        partial(watch.count_running, 1),
         lambda running: not running,
         timeout_s=limit_s,
-        late=lambda running: unfinished(f"the task on {running} nodes", limit_s or 0, "stratoswarm ps"),
+        late=make_error,
         say=reporter.say,
     )
     return tasks
+
+
+class _Watch:
+    """Fetches tasks in turn. One that still runs is reason enough to wait, so a poll ends at that one."""
+
+    def __init__(self, api: Api, tasks: Tasks) -> None:
+        self._api, self._tasks = api, tasks
+        self._turns = deque(node for node, one in tasks.items.items() if one.state not in FINISHED)
+        self._online: set[str] = set()
+        self._listed_s = -math.inf
+
+    def count_running(self, most: int) -> int:
+        """Return how many tasks still run on connected nodes, but count no further than ``most``."""
+        running = 0
+        for _ in range(len(self._turns)):
+            node = self._turns[0]
+            is_online = self._is_online(node, _NODES_S)
+            if is_online and self._has_ended(node):
+                self._turns.popleft()
+                continue
+            self._turns.rotate(-1)
+            running += is_online
+            if running == most:
+                break
+        return running
+
+    def _is_online(self, node: str, within_s: float) -> bool:
+        if time.monotonic() - self._listed_s >= within_s:
+            self._online = {one.name for one in self._api.nodes.list().items if one.state is NodeState.READY}
+            self._listed_s = time.monotonic()
+        return node in self._online
+
+    def _has_ended(self, node: str) -> bool:
+        """Fetch the task of a node, and stop it if the node cannot run it."""
+        item = self._tasks.items[node] = self._api.workloads.get(self._tasks.items[node].workload_id)
+        if item.state is WorkloadState.PENDING and item.reason and not item.waits_for:
+            if not self._is_online(node, _FRESH_S):
+                return False
+            self._api.workloads.stop(item.workload_id)
+            self._tasks.refused[node] = self._tasks.items.pop(node).reason
+            return True
+        return item.state in FINISHED

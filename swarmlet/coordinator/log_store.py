@@ -14,6 +14,7 @@ from __future__ import annotations
 import contextlib
 import gzip
 import io
+import math
 import os
 import time
 import zlib
@@ -33,6 +34,8 @@ from swarmlet.model.log_tail import Block, Stored, add_to_blocks
 FILE_BYTES: Final = 512 * 1024
 #: Bytes that stay free for the database.
 _RESERVED_BYTES: Final = 256 * 1024 * 1024
+#: The least seconds between two searches for expired files, each of which visits all workloads.
+_TIDY_S: Final = 60.0
 #: Prefix of the ids under which the log lines of agents are kept.
 AGENTS: Final = "agent-"
 #: The file with the name of the workload.
@@ -70,6 +73,9 @@ class LogStore:
         self._most_bytes = most_bytes
         #: The current file of each workload.
         self._files: dict[str, _Current] = {}
+        #: The bytes of all files, and when they were last counted, in monotonic seconds.
+        self._total = 0
+        self._tidied_s = -math.inf
 
     def add(self, workload_id: str, name: str, lines: list[Line], keep_s: int, before: Seen) -> bool:
         """Add the next lines of a workload; return false when the disk has no room.
@@ -88,7 +94,8 @@ class LogStore:
         file, blocks = self._files.get(workload_id, (None, ()))
         parts = list(_split_into_parts(lines))
         if file is None or _keep_s(file) != keep_s or not _takes_more(file, blocks):
-            self.tidy()
+            if self._total > self._most_bytes - FILE_BYTES or time.monotonic() - self._tidied_s > _TIDY_S:
+                self.tidy()
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             (directory / _NAME).write_text(name)
             room = os.statvfs(directory)
@@ -103,6 +110,7 @@ class LogStore:
             data += gzip.compress(b"".join(map(encode, part)), 6)
             blocks = add_to_blocks(blocks, offset + len(data), part)
         _append(file, offset, data)
+        self._total += len(data)
         self._files[workload_id] = _Current(file, blocks)
         return True
 
@@ -176,6 +184,7 @@ class LogStore:
                 break
             _remove(file)
             total -= sizes.pop(file)
+        self._total, self._tidied_s = total, time.monotonic()
         for directory in self._directories():
             if not self._files_of(directory) and directory.name not in self._files:
                 with contextlib.suppress(OSError):

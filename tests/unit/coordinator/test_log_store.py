@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import time
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -72,3 +73,12 @@ def test_lines_that_are_to_be_kept_longer_than_those_before_go_to_another_file(t
         os.utime(file, (time.time() - 3600,) * 2)
     book.tidy()
     assert texts(book) == [b"b"]
+
+
+def test_the_first_lines_of_many_workloads_do_not_each_search_all_the_others(tmp_path: Path) -> None:
+    book = LogStore(tmp_path, 10**9)
+    with mock.patch.object(book, "tidy", wraps=book.tidy) as tidy, mock.patch("time.monotonic") as clock:
+        for number in range(20):
+            clock.return_value = 0 if number < 15 else 61
+            assert book.add(f"w{number}", "task", [line(1)], 60, Seen())
+    assert tidy.call_count == 2
