@@ -4,11 +4,23 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain
 
 from swarmlet.client.api import Api
 from swarmlet.errors import NotFoundError, usage_error
 from swarmlet.model.names import few, to_node_name
 from swarmlet.model.views import WorkloadView
+
+
+def list_names(app: str) -> list[str]:
+    """Return the names of the apps that a typed name may mean: a folder has names such as node_exporter."""
+    return [name for name in dict.fromkeys((app, to_node_name(app))) if name]
+
+
+def list_workloads(app: str, api: Api, *, ended: bool = False, node: str | None = None) -> list[WorkloadView]:
+    """Return the workloads of an app, or those on a node, newest first; ``ended`` ones if asked for."""
+    lists = (api.workloads.list(ended=ended, node=node, app=name).items for name in list_names(app))
+    return sorted(chain(*lists), key=lambda item: -item.created_ms)
 
 
 def members(
@@ -21,12 +33,11 @@ def members(
     """
     found: dict[str, WorkloadView] = {}
     for app in apps:
-        items = api.workloads.list(ended=ended, node=node).items
-        names = {app, to_node_name(app)}  # a folder has names such as node_exporter
-        own = {item.workload_id: item for item in items if item.spec.app and item.spec.app in names}
+        own = {item.workload_id: item for item in list_workloads(app, api, ended=ended, node=node)}
         if not own and node:
             raise usage_error(f"no app {app[:63]!r} runs on {node}", f"stratoswarm ps --node {node}")
         if not own:
+            items = api.workloads.list(ended=ended).items
             others = sorted({item.spec.app for item in items if item.spec.app})
             running = (
                 f"the running apps are {few(others, 5)}" if others else "the cluster has no running apps"

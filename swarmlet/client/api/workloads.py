@@ -34,14 +34,14 @@ def _view() -> type[WorkloadView]:
 class WorkloadsRoutes(Routes):
     """One method for each route; all raise as :meth:`~swarmlet.client.transport.Transport.change`."""
 
-    def list(self, *, ended: bool = False, node: str | None = None) -> WorkloadList:
-        """Return the workloads, or those on a node, newest first; those that have ``ended`` if asked for."""
+    def list(self, *, ended: bool = False, node: str | None = None, app: str | None = None) -> WorkloadList:
+        """Return the workloads, or those on a node or of an app, newest first; ``ended`` ones if asked."""
         from swarmlet.model.views import WorkloadList  # noqa: PLC0415 - as in _view
 
-        return self._transport.get(WorkloadList, "/v1/workloads", **query_of(all=ended, node=node))
+        return self._transport.get(WorkloadList, "/v1/workloads", **query_of(all=ended, node=node, app=app))
 
     def page(self, kind: type[T], **query: str) -> T:
-        """Return some workloads as ``kind``, by ``limit``, ``after``, ``view``, ``all`` and ``node``."""
+        """Return workloads as ``kind``, by ``limit``, ``after``, ``view``, ``all``, ``node`` and ``app``."""
         return self._transport.get(kind, "/v1/workloads", **query)
 
     def get(self, ref: str, *, wait: Goal | None = None) -> WorkloadView:

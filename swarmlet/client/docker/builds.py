@@ -116,7 +116,9 @@ def needs_build(api: Api, request: DeployRequest, spare: Mapping[str, Build]) ->
     if not spare:
         return {}
     pushed = {image.name for image in api.images.list().items}
-    running = {item.spec.image for item in api.workloads.list().items if item.spec.app == request.app}
+    running = {
+        item.spec.image for item in api.workloads.list(app=request.app).items if item.spec.app == request.app
+    }
     needed = {}
     for workload in (one for one in request.workloads if one.name in spare):
         if workload.image in running or short_name(workload.image or "") in pushed:

@@ -30,7 +30,10 @@ def refuse_left_data(api: Api, request: DeployRequest) -> None:
         engine = ComposeEngine(engine_socket(), _PATIENCE_S)
     except SwarmletError:  # Docker is on another machine
         return
-    if any(item.spec.app == request.app and not wait.is_over(item) for item in api.workloads.list().items):
+    if any(
+        item.spec.app == request.app and not wait.is_over(item)
+        for item in api.workloads.list(app=request.app).items
+    ):
         return
     try:
         refusal = _find_refusal(api, request, engine)

@@ -243,9 +243,8 @@ async def list_workloads(call: Call[None]) -> Listing[WorkloadRecord]:
     """``GET /v1/workloads``."""
     page, brief = call.query.page(paging.WORKLOADS), call.query.is_brief()
     hidden = frozenset() if call.query.flag("all") else FINISHED
-    return await status.listing(
-        call.context, page, brief=brief, hidden=hidden, node=call.query.get("node", "")[:255]
-    )
+    node, app = (call.query.get(name, "")[:255] for name in ("node", "app"))
+    return await status.listing(call.context, page, brief=brief, hidden=hidden, node=node, app=app)
 
 
 async def get_workload(call: Call[None]) -> WorkloadView:

@@ -63,6 +63,7 @@ QUERIES: Final[dict[str, tuple[Object, str]]] = {
     ),
     "node": (_TEXT, "The node whose items to list, or the one to use of several that share a host folder."),
     "fleets": (_FLAG, "With false, leave out the volumes of fleets, and do not ask their devices."),
+    "app": (_TEXT, "List only the workloads of this app."),
     "/v1/workloads node": (_TEXT, "List only what runs on this node, with its own services of each fleet."),
     "/v1/fleets/{name} limit": (
         _number(0, 100 * paging.MOST_RECORDS),

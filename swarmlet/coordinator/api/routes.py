@@ -343,7 +343,7 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
   "workloads": (
     Route("GET", "/v1/workloads", _VIEWER, handlers.list_workloads,
           "List the workloads", WorkloadList | Page[WorkloadRow],
-          query=("after", "limit", "view", "all", "node"), part=True),
+          query=("after", "limit", "view", "all", "node", "app"), part=True),
     Route("GET", "/v1/workloads/{ref}", _VIEWER, handlers.get_workload,
           "Show a workload", WorkloadView, query=("wait",), part=True, devices=_EITHER),
     Route("GET", "/v1/workloads/{ref}/logs", _VIEWER, handlers.logs,

@@ -13,6 +13,7 @@ from swarmlet.client.api import Api
 from swarmlet.clock import SystemClock
 from swarmlet.errors import Exit
 from swarmlet.model.brief_views import Page, WorkloadRow
+from swarmlet.model.names import to_node_name
 
 _WORKLOADS = listing.ItemKind(
     lambda api: api.workloads.page,
@@ -45,6 +46,8 @@ def ps(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     """List workloads."""
     query = {"all": "true"} if args.all else {}
     query |= {"node": args.node} if args.node else {}
+    if args.app and args.app == [to_node_name(args.app[0])]:
+        query["app"] = args.app[0]
 
     def of_apps(items: Sequence[WorkloadRow]) -> tuple[WorkloadRow, ...]:
         from swarmlet.client import applications  # noqa: PLC0415 - for this option alone

@@ -26,7 +26,6 @@ from swarmlet.model.brief_views import shown_wanted
 from swarmlet.model.deployment_view import Change, ChangeView
 from swarmlet.model.fleets import PinRequest
 from swarmlet.model.membership import NodeState
-from swarmlet.model.names import to_node_name
 from swarmlet.model.requests import MigrateRequest, ScaleRequest, SteerRequest, UpdateAction
 from swarmlet.model.rollout import Phase
 from swarmlet.model.states import TERMINAL, AssignmentState
@@ -213,8 +212,8 @@ def rollback(args: argparse.Namespace, api: Api, render: Renderer) -> Exit:
     name = args.workload
     if fleet := api.fleets.get(name.partition("/")[0]) if args.node else fleets.find(api, name):
         return _steer_fleet(UpdateAction.REVERT, fleet.app, args, api, render)
-    apps = set() if "/" in name else {name, to_node_name(name)} - {""}
-    members = [item for item in api.workloads.list(ended=args.to is None).items if item.spec.app in apps]
+    apps = [] if "/" in name else applications.list_names(name)
+    members = applications.list_workloads(name, api, ended=args.to is None) if apps else []
     if members and args.to is None:
         view = api.deployments.roll_back(members[0].spec.app, AppRollbackRequest())
         for warning in view.warnings:

@@ -112,7 +112,7 @@ def _named(name: str, api: Api) -> list[WorkloadView]:
     try:
         return [api.workloads.get(name)]
     except (NotFoundError, UsageError):
-        items = sorted(api.workloads.list(ended=True).items, key=lambda item: item.created_ms)
+        items = sorted(api.workloads.list(ended=True, app=name).items, key=lambda item: item.created_ms)
         newest = {item.spec.name: item for item in items if name and item.spec.app == name}
         if not (own := [item for item in newest.values() if not (item.dropped or item.spec.one_off)]):
             raise

@@ -192,6 +192,7 @@ QUERIES: Final[Mapping[str, Class]] = {
     "about": Class.CLUSTER,
     "where": Class.NODE,
     "node": Class.NODE,
+    "app": Class.WORKLOAD,
     "watch": Class.WORKLOAD,
     "by": Class.CLUSTER,
 }

@@ -92,13 +92,20 @@ def show_workload(context: Context, row: WorkloadRecord) -> WorkloadView:
     return with_ports(services, row, view) if row.spec.ports and not row.fleet_role else view
 
 
-async def listing(
-    context: Context, page: RequestedPage, *, brief: bool, hidden: frozenset[WorkloadState], node: str = ""
+async def listing(  # noqa: PLR0913 - the parameters of the route
+    context: Context,
+    page: RequestedPage,
+    *,
+    brief: bool,
+    hidden: frozenset[WorkloadState],
+    node: str = "",
+    app: str = "",
 ) -> Listing[WorkloadRecord]:
     """List the workloads in no ``hidden`` state, newest first; a service that stays failed is never hidden.
 
     Environments are listed without values: people copy listings, and request values one by one.
     With a ``node`` the list has those with a replica there, and that node's own workloads of fleets.
+    With an ``app`` it has only the workloads of that app.
     """
     cluster = context.services.cluster
     rows = (
@@ -107,7 +114,7 @@ async def listing(
         else cluster.listed.values()
     )
     return Listing(
-        paging.WORKLOADS.rest(rows, page.after),
+        paging.WORKLOADS.rest([row for row in rows if row.spec.app == app] if app else rows, page.after),
         shown_workloads(context, brief=brief, hidden=hidden),
         lambda next_page: WorkloadList(items=(), next=next_page),
         paging.WORKLOADS.cursor,

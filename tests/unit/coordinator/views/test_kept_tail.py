@@ -102,7 +102,10 @@ RANGES = st.builds(Range, tail=st.integers(0, 6), since_ms=st.none() | st.intege
     st.sampled_from((1, 300, 10_000)),
 )
 @example(
-    [Write([("-", 0, kind) for kind in kinds], "") for kinds in ("O", "eo", "o")], [(Range(tail=2), None)], 1, 1
+    [Write([("-", 0, kind) for kind in kinds], "") for kinds in ("O", "eo", "o")],
+    [(Range(tail=2), None)],
+    1,
+    1,
 )
 def test_a_tail_is_the_same_as_from_all_lines(
     history: list[Write], requests: list[tuple[Range, int | None]], block_bytes: int, file_bytes: int
