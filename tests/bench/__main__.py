@@ -34,6 +34,8 @@ NAMES = (
     "functions",
     "swarm_cluster",
     "containers",
+    "rebuilds",
+    "logs",
     "rush",
     "placing",
     "streams",
@@ -45,6 +47,7 @@ NAMES = (
     "nodes",
     "scale",
     "fleets",
+    "crowded",
     "gossip",
     "simulated",
     "dashboard",
@@ -59,7 +62,7 @@ _BY_PIP = frozenset({"functions", "swarm_cluster"})
 #: Seconds after which a measurement counts as broken: about twice what the longest one takes.
 _LIMIT_S = 600.0
 #: Backups copy 10 GB three times, which takes about 25 minutes on two cores; fleets have 10,000 devices.
-_LONGER_S = {"backups": 3000.0, "fleets": 1800.0}
+_LONGER_S = {"backups": 3000.0, "fleets": 1800.0, "crowded": 1200.0, "rebuilds": 1200.0}
 _DOCS = Path(__file__).resolve().parents[2] / "docs"
 
 

@@ -93,8 +93,8 @@ def _measure(plan: Plan, count: int) -> _Costs:
             bench, pid = Bench(world, crowd, plan.pick(7, 7, 1)), cluster.pid(world)
             crowd.hold(plan.pick(HOUR[0] + 2, HOUR[0] + 2, 0))  # each node gets its graphs, fleet or not
             before = processes.resident(pid)
-            _roll_out(bench, "1", 0)
-            rollout_s, rounds = _roll_out(bench, "2", plan.pick(10, 10, 0) * (count > _FEW))
+            roll_out(bench, "1", 0)
+            rollout_s, rounds = roll_out(bench, "2", plan.pick(10, 10, 0) * (count > _FEW))
             growth = (processes.resident(pid) - before) / processes.MB
             events = plan.pick(_EVENTS, _EVENTS, 2)
             return _Costs(
@@ -123,7 +123,7 @@ def _flap(crowd: WorkingCrowd, times: int) -> None:
         crowd.hold(0.005)
 
 
-def _roll_out(bench: Bench, tag: str, healthy_s: float) -> tuple[float, int]:
+def roll_out(bench: Bench, tag: str, healthy_s: float) -> tuple[float, int]:
     """Deploy new images; return the coordinator's seconds until all devices run them, and the rounds."""
     crowd, before, count = bench.crowd, bench.used(), len(bench.crowd.devices)
     workloads = tuple(

@@ -1,18 +1,20 @@
-"""A crowd whose devices say that they run all that they are given, and have every image."""
+"""A crowd whose devices say that they run all that they are given, have every image and write logs."""
 
 from __future__ import annotations
 
 import itertools
 import os
 import time
-from collections import defaultdict
+from collections import defaultdict, deque
 
 import msgspec
 
+from swarmlet import _native
 from swarmlet.link import messages as m
 from swarmlet.link.engine import WINDOW
-from swarmlet.link.stream_messages import StreamClose, StreamOpen, StreamOpened
+from swarmlet.link.stream_messages import LogsOpen, StreamClose, StreamOpen, StreamOpened
 from swarmlet.link.stream_targets import ImageTarget
+from swarmlet.model.log_lines import NOBODY, Line, LineKind, encode
 from swarmlet.model.profile import Profile
 from swarmlet.model.pull_progress import Fetched
 from swarmlet.model.states import AssignmentState
@@ -31,6 +33,11 @@ class WorkingCrowd(Crowd):
         self.running = defaultdict[Device, dict[str, Assignment]](dict)
         #: When each switch came, and when it was confirmed.
         self.switched: list[tuple[float, float]] = []
+        #: The seconds that a task takes. A task is a replica whose output the coordinator keeps.
+        self.task_s = 0.0
+        self._tasks = deque[tuple[float, Device, Assignment]]()
+        #: The streams on which the coordinator follows each running task, by the id of its workload.
+        self._followers: dict[str, list[int]] = {}
         self._switching: dict[Device, float] = {}
         self._sequences = itertools.count(1)
 
@@ -57,8 +64,36 @@ class WorkingCrowd(Crowd):
             running.update((one.assignment_id, one) for one in new)
             self.report(device, AssignmentState.STOPPED, *ended)
             self.report(device, AssignmentState.RUNNING, *new)
+            for task in (one for one in new if one.kept):
+                self._tasks.append((time.perf_counter() + self.task_s, device, task))
+                self._followers[task.workload_id] = []
         elif isinstance(message, StreamOpen):
             self._answer(device, message)
+        elif isinstance(message, LogsOpen):
+            self._send_logs(device, message)
+
+    def _send_logs(self, device: Device, request: LogsOpen) -> None:
+        """Answer with one line for each replica that is asked for."""
+        replicas = (
+            one for name, one in self.running[device].items() if name.startswith(request.assignment_id)
+        )
+        lines = [Line(f"{one.replica}.{one.epoch}", 1, LineKind.OUT, b"ready") for one in replicas]
+        text = b"".join(map(encode, [*lines, Line(NOBODY, 0, LineKind.SO_FAR, b"")]))
+        self.engine.send(
+            device.conn, _native.KIND_DATA, request.stream, text if request.lines else b"ready\n"
+        )
+        if request.follow and (workload_id := request.assignment_id.partition(".")[0]) in self._followers:
+            self._followers[workload_id].append(request.stream)
+        else:
+            self._send(device, StreamClose(request.stream))
+
+    def _pump(self, seconds: float) -> None:
+        super()._pump(seconds)
+        while self._tasks and self._tasks[0][0] <= time.perf_counter():
+            _, device, task = self._tasks.popleft()
+            self.report(device, AssignmentState.SUCCEEDED, task)
+            for stream in self._followers.pop(task.workload_id):
+                self._send(device, StreamClose(stream))
 
     def _answer(self, device: Device, request: StreamOpen) -> None:
         if not isinstance(request.end, ImageTarget):
