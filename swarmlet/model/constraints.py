@@ -154,6 +154,8 @@ def _compare(constraint: Constraint, value: str | None) -> str | None:
         return None
     if value is None:
         return f"the constraint {constraint.text} is not met (the node has no value for {constraint.key})"
+    if constraint.key == "id" and constraint.equal:  # one reason for all other nodes, not one for each
+        return f"the constraint {constraint.text} is not met (the node has another id)"
     return f"the constraint {constraint.text} is not met (the node's {constraint.key} is {value or 'empty'})"
 
 

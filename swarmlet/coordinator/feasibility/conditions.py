@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from swarmlet.coordinator.feasibility.filters import NodeRefusal, unmet
-from swarmlet.model.constraints import Constraint, value_of
+from swarmlet.model.constraints import Constraint, names_one_node, value_of
 from swarmlet.model.membership import PAST
 from swarmlet.model.records import NodeRecord
 
@@ -76,14 +76,22 @@ class Conditions:
             return {}
         refusals = self._unmet.get(constraints)
         if refusals is None:
-            results = ((uid, unmet(constraints, node)) for uid, node in self._nodes.items())
-            refusals = self._unmet[constraints] = {
-                uid: refusal for uid, refusal in results if refusal is not None
-            }
+            refusals = self._unmet[constraints] = self._judge(constraints)
         self._unmet.move_to_end(constraints)
         while len(self._unmet) > MOST:
             self._unmet.popitem(last=False)
         return refusals
+
+    def _judge(self, constraints: tuple[Constraint, ...]) -> dict[str, NodeRefusal]:
+        """Return the refusals of all nodes. Each task of ``run --each`` ends with an id of its own."""
+        last = constraints[-1]
+        if last.key != "id" or not names_one_node(last):
+            results = ((uid, unmet(constraints, node)) for uid, node in self._nodes.items())
+            return {uid: refusal for uid, refusal in results if refusal is not None}
+        wanted = last.value.lower()
+        others = [uid for uid in self._nodes if uid.lower() != wanted]
+        refusal = unmet((last,), self._nodes[others[0]]) if others else None
+        return {**(dict.fromkeys(others, refusal) if refusal else {}), **self.unmet(constraints[:-1])}
 
     def changed(self, before: NodeRecord | None, after: NodeRecord) -> None:
         """Update the cache for a node's new record."""
