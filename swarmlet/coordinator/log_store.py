@@ -28,7 +28,7 @@ import msgspec
 from swarmlet import decoding
 from swarmlet.model import log_tail
 from swarmlet.model.log_lines import Line, Reader, Seen, UnreadableError, encode
-from swarmlet.model.log_tail import Block, Stored, add_to_blocks
+from swarmlet.model.log_tail import Block, Stored, StoredFile, add_to_blocks, merge_blocks
 
 #: Compressed bytes in one file.
 FILE_BYTES: Final = 512 * 1024
@@ -36,6 +36,8 @@ FILE_BYTES: Final = 512 * 1024
 _RESERVED_BYTES: Final = 256 * 1024 * 1024
 #: The least seconds between two searches for expired files, each of which visits all workloads.
 _TIDY_S: Final = 60.0
+#: Most tags of a file whose summary stays in memory.
+_MOST_CACHED_TAGS: Final = 50
 #: Prefix of the ids under which the log lines of agents are kept.
 AGENTS: Final = "agent-"
 #: The file with the name of the workload.
@@ -73,6 +75,8 @@ class LogStore:
         self._most_bytes = most_bytes
         #: The current file of each workload.
         self._files: dict[str, _Current] = {}
+        #: All blocks of each finished file as one, as far as they were read since the last :meth:`tidy`.
+        self._summaries: dict[Path, Block] = {}
         #: The bytes of all files, and when they were last counted, in monotonic seconds.
         self._total = 0
         self._tidied_s = -math.inf
@@ -132,20 +136,26 @@ class LogStore:
                 high = end.offset if end is not None and start_ms == end.start_ms else None
                 yield from _read_file(file, low, high)
 
-    def list_blocks(self, workload_id: str, since_ms: int, end: Mark) -> list[Stored]:
-        """Return a workload's blocks before a mark, starting with the file that covers ``since_ms``."""
-        stored = []
+    def describe_files(self, workload_id: str, since_ms: int, end: Mark) -> list[StoredFile]:
+        """Return a workload's files up to a mark, starting with the one that covers ``since_ms``."""
+        described = []
         for file in self._files_since(workload_id, since_ms):
-            start_ms, low = _start_ms(file), 0
+            start_ms = _start_ms(file)
             if start_ms > end.start_ms:
                 break
             current, blocks = self._files.get(workload_id, (None, ()))
-            for block in blocks if file == current else _load_index(file):
-                high = min(block.end, end.offset) if start_ms == end.start_ms else block.end
-                if low < high:
-                    stored.append(Stored(block, partial(_read_block, file, low, high)))
-                low = block.end
-        return stored
+            high = end.offset if start_ms == end.start_ms else None
+            if file == current:
+                described.append(StoredFile(merge_blocks(blocks), partial(_list_stored, file, high, blocks)))
+            else:
+                described.append(StoredFile(self._summarize(file), partial(_list_stored, file, high)))
+        return described
+
+    def _summarize(self, file: Path) -> Block:
+        whole = self._summaries.get(file) or _read_summary(file) or merge_blocks(_load_index(file))
+        if 0 < len(whole.tags) <= _MOST_CACHED_TAGS:
+            self._summaries[file] = whole
+        return whole
 
     def stored_state(self, workload_id: str) -> Seen:
         """Return the state of the stored lines of a workload."""
@@ -170,6 +180,7 @@ class LogStore:
     def tidy(self) -> None:
         """Delete expired files, and then the oldest ones while the total is too large."""
         sizes: dict[Path, int] = {}
+        self._summaries = {}
         for directory in self._directories():
             for file in self._files_of(directory):
                 with contextlib.suppress(FileNotFoundError):
@@ -199,7 +210,11 @@ class LogStore:
             return []
 
     def _files_of(self, directory: Path) -> list[Path]:
-        return sorted(directory.glob("*-*.gz"), key=lambda file: file.name)
+        try:
+            names = sorted(os.listdir(directory))  # noqa: PTH208 - a path for each index would double the time
+        except OSError:
+            return []
+        return [directory / name for name in names if name.endswith(".gz") and "-" in name]
 
     def _files_since(self, workload_id: str, since_ms: int) -> list[Path]:
         files = self._files_of(self._directory / workload_id)
@@ -278,13 +293,35 @@ def _unpack(file: Path, low: int, high: int | None) -> gzip.GzipFile:
         return gzip.GzipFile(fileobj=io.BytesIO(packed.read(-1 if high is None else high - low)))
 
 
-# ---- the index of a file
+def _list_stored(file: Path, high: int | None, blocks: tuple[Block, ...] = ()) -> list[Stored]:
+    """Return the blocks of a file before an offset; those of its index unless they are given."""
+    stored, low = [], 0
+    for block in blocks or _load_index(file):
+        if high is None or low < high:
+            stored.append(Stored(block, partial(_read_block, file, low, min(block.end, high or block.end))))
+        low = block.end
+    return stored
+
+
+# ---- the index of a file: a line of JSON with all blocks as one, and a line with each of them
+
+
+def _read_summary(file: Path) -> Block | None:
+    """Return all blocks of a finished file as one, if it has an index that fits."""
+    with (
+        contextlib.suppress(OSError, ValueError, msgspec.DecodeError),
+        file.with_suffix(_INDEX).open("rb") as index,
+    ):
+        whole = decoding.from_json(index.readline(), Block)
+        return whole if whole.end == file.stat().st_size else None
+    return None
 
 
 def _load_index(file: Path) -> tuple[Block, ...]:
     """Return the blocks of a finished file; make its index if it has none that fits."""
     with contextlib.suppress(OSError, ValueError, msgspec.DecodeError):
-        blocks = decoding.from_json(file.with_suffix(_INDEX).read_bytes(), tuple[Block, ...])
+        _, line = file.with_suffix(_INDEX).read_bytes().splitlines()
+        blocks = decoding.from_json(line, tuple[Block, ...])
         if blocks and blocks[-1].end == file.stat().st_size:
             return blocks
     blocks, low = (), 0
@@ -298,7 +335,9 @@ def _load_index(file: Path) -> tuple[Block, ...]:
 
 def _write_index(file: Path, blocks: tuple[Block, ...]) -> None:
     with contextlib.suppress(OSError):  # a reader makes it again
-        file.with_suffix(_INDEX).write_bytes(msgspec.json.encode(blocks))
+        file.with_suffix(_INDEX).write_bytes(
+            b"\n".join(map(msgspec.json.encode, (merge_blocks(blocks), blocks)))
+        )
 
 
 def _find_ends_of_parts(data: bytes) -> Iterator[int]:

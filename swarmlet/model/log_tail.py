@@ -57,11 +57,29 @@ def add_to_blocks(blocks: tuple[Block, ...], end: int, lines: Iterable[Line]) ->
     return (*blocks[: len(blocks) - is_continued], Block(end, size, count, tags))
 
 
+def merge_blocks(blocks: Sequence[Block]) -> Block:
+    """Return one block that describes the lines of consecutive ones."""
+    tags: dict[str, tuple[int, str]] = {}
+    for block in blocks:
+        for tag, (at_ms, kinds) in block.tags.items():
+            newest_ms, earlier = tags.get(tag, (at_ms, ""))
+            tags[tag] = max(at_ms, newest_ms), "".join(dict.fromkeys(earlier + kinds))
+    end = blocks[-1].end if blocks else 0
+    return Block(end, sum(one.size for one in blocks), sum(one.count for one in blocks), tags)
+
+
 class Stored(NamedTuple):
     """A block, and the function that returns its encoded lines without their line feeds."""
 
     block: Block
     read: Callable[[], list[bytes]]
+
+
+class StoredFile(NamedTuple):
+    """All blocks of a file as one, and the function that returns each of them."""
+
+    block: Block
+    split: Callable[[], list[Stored]]
 
 
 class Tail(NamedTuple):
@@ -80,18 +98,19 @@ class Tail(NamedTuple):
     live: Collection[str] = ()
 
 
-def order_replicas(stored: Sequence[Stored], tail: Tail) -> list[int]:
+def order_replicas(files: Sequence[StoredFile], tail: Tail) -> list[int]:
     """Return replicas in the order of their first whole lines, which decides between lines of one time."""
-    tags = {tag for block, _ in stored for tag in block.tags}
-    replicas = {tag.encode(): replica_of(tag) for tag in tags}
+    replicas = {tag.encode(): replica_of(tag) for tag in {tag for file in files for tag in file.block.tags}}
     waiting, order, joiner = set(replicas.values()), list[int](), Joiner()
-    if tail.replica is not None or not tail.lines:
+    if tail.replica is not None or not tail.lines or len(waiting) == 1:
         return order
-    for block, read in stored:
-        if len(waiting) + len(order) == 1 or not waiting:
-            break
+
+    def list_expected(block: Block) -> set[int]:
         new = (tag for tag, (at_ms, _) in block.tags.items() if at_ms >= tail.since_ms)
-        expected = {replicas[tag.encode()] for tag in new} & waiting
+        return waiting.intersection(map(replica_of, new)) if waiting else set()
+
+    for block, read in (one for file in files if list_expected(file.block) for one in file.split()):
+        expected = list_expected(block)
         for data in read() if expected else ():
             replica = replicas.get(data[: data.find(b" ")])
             if replica not in expected or (line := decode(data)).at_ms < tail.since_ms:
@@ -105,22 +124,23 @@ def order_replicas(stored: Sequence[Stored], tail: Tail) -> list[int]:
     return order
 
 
-def select_last(stored: Sequence[Stored], tail: Tail) -> list[Line]:
+def select_last(files: Sequence[StoredFile], tail: Tail) -> list[Line]:
     """Return those stored lines, in their order, from which a reader gets the same tail as from all.
 
     These are the last lines of each replica with all their parts, the lines that never ended, and what
     :class:`~swarmlet.model.log_lines.Seen` needs to know the lines that nodes repeat.
     """
-    written = [at for at, one in enumerate(stored) if one.block.tags]
-    last_file = max((at for at in range(max(written, default=0)) if not stored[at].block.tags), default=0)
-    times = ((at_ms, tag) for block, _ in stored for tag, (at_ms, _) in block.tags.items())
+    last = max((at for at, file in enumerate(files) if file.block.tags), default=0)
+    times = ((at_ms, tag) for file in files for tag, (at_ms, _) in file.block.tags.items())
     walk = _Walk(tail._replace(live={*tail.live, max(times, default=(0, ""))[1]}))
-    for at in reversed(range(len(stored))):
-        block, read = stored[at]
-        if block.tags:
-            walk.pass_block(block, read, is_last_file=at >= last_file)
-        elif at >= last_file:
-            walk.taken += map(decode, reversed(read()))
+    for at in reversed(range(len(files))):
+        is_last_file = at >= last
+        if is_last_file or walk.find_wanted(files[at].block, is_last_file=False):
+            for block, read in reversed(files[at].split()):
+                if wanted := walk.find_wanted(block, is_last_file=is_last_file):
+                    walk.take_lines(block, read(), wanted)
+                elif is_last_file and not block.tags:
+                    walk.taken += map(decode, reversed(read()))
     return walk.taken[::-1]
 
 
@@ -151,8 +171,8 @@ class _Walk:
         #: The whole lines that were taken of each replica.
         self._counts = Counter[int]()
 
-    def pass_block(self, block: Block, read: Callable[[], list[bytes]], *, is_last_file: bool) -> None:
-        """Take the needed lines of a block; read it only if it may have some."""
+    def find_wanted(self, block: Block, *, is_last_file: bool) -> dict[bytes, _Needs]:
+        """Return the tags of which the next earlier block may have needed lines; pass the others' lines."""
         wanted: dict[bytes, _Needs] = {}
         for tag, (newest_ms, kinds) in block.tags.items():
             needs = self._needs.get(tag) or self._needs.setdefault(tag, _Needs(tag, self._tail))
@@ -162,7 +182,11 @@ class _Walk:
                 wanted[tag.encode()] = needs
             elif needs.parts and newest_ms >= self._tail.since_ms:
                 needs.parts -= needs.list_ended(kinds)
-        for data in reversed(read() if wanted else ()):
+        return wanted
+
+    def take_lines(self, block: Block, encoded: list[bytes], wanted: dict[bytes, _Needs]) -> None:
+        """Take the needed lines of a block."""
+        for data in reversed(encoded):
             name = data[: data.find(b" ")]
             if name not in wanted:
                 continue

@@ -83,7 +83,7 @@ def _list_plain_digests(path: str, image: str) -> list[str]:
         description = body.read(MOST_BYTES)
     try:
         layers = decoding.from_json(description, _Described).root.layers or ()
-    except ValueError:
+    except (ValueError, msgspec.DecodeError):
         return []
     return list(filter(is_digest, (layer.removeprefix("sha256:") for layer in layers)))[:MOST_LAYERS]
 

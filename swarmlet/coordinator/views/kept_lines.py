@@ -125,8 +125,8 @@ def _read_tail(
     logbook: LogStore, workload_id: str, tail: Tail, end: Mark, order: list[int]
 ) -> Iterator[list[Line]]:
     """Yield the stored lines that a tail needs, and add the replicas to ``order``. Blocks on the disk."""
-    stored = logbook.list_blocks(workload_id, tail.since_ms, end)
-    order += order_replicas(stored, tail)
-    lines = select_last(stored, tail)
+    files = logbook.describe_files(workload_id, tail.since_ms, end)
+    order += order_replicas(files, tail)
+    lines = select_last(files, tail)
     for begin in range(0, len(lines), _BATCH):
         yield lines[begin : begin + _BATCH]

@@ -11,7 +11,7 @@ from swarmlet.client.docker import compose_data_check
 from swarmlet.errors import SwarmletError
 from swarmlet.model.requests import DeployRequest
 
-EMPTY_CLUSTER = SimpleNamespace(workloads=SimpleNamespace(list=lambda: SimpleNamespace(items=())))
+EMPTY_CLUSTER = SimpleNamespace(workloads=SimpleNamespace(list=lambda **_: SimpleNamespace(items=())))
 SHOP = DeployRequest(app="shop", workloads=())
 
 
