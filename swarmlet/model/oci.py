@@ -102,23 +102,31 @@ def read_platform(config: bytes) -> Platform:
     return decoding.from_json(config, Platform)
 
 
-class _Layers(msgspec.Struct, frozen=True):
-    diff_ids: tuple[str, ...]
+class _RootFs(msgspec.Struct, frozen=True):
+    diff_ids: tuple[str, ...] | None = None
 
 
 class _Config(msgspec.Struct, frozen=True):
-    rootfs: _Layers
+    rootfs: _RootFs | None = None
 
 
-def read_plain_digests(config: bytes, manifest: Manifest) -> tuple[str, ...]:
-    """Return the SHA-256 of the plain archive of each layer of a manifest, by the image's configuration.
+def read_plain_digests(config: bytes) -> list[str]:
+    """Return the digests of an image's layers without their compression, as the cluster writes digests.
+
+    Raises:
+        ValueError: The file is no configuration.
+    """
+    rootfs = decoding.from_json(config, _Config).rootfs or _RootFs()
+    return [digest.removeprefix("sha256:") for digest in rootfs.diff_ids or ()]
+
+
+def read_layer_digests(config: bytes, manifest: Manifest) -> tuple[str, ...]:
+    """Return the plain digest of each layer of a manifest, by the image's configuration.
 
     Raises:
         ValueError: The file is no configuration for that manifest.
     """
-    digests = tuple(
-        one.removeprefix("sha256:") for one in decoding.from_json(config, _Config).rootfs.diff_ids
-    )
+    digests = tuple(read_plain_digests(config))
     if len(digests) != len(manifest.layers) or not all(map(is_digest, digests)):
         raise ValueError("the configuration does not list the layers of the manifest")
     return digests

@@ -34,6 +34,8 @@ NAMES = (
     "functions",
     "swarm_cluster",
     "containers",
+    "rebuilds",
+    "logs",
     "rush",
     "placing",
     "streams",
@@ -47,6 +49,7 @@ NAMES = (
     "nodes",
     "scale",
     "fleets",
+    "crowded",
     "gossip",
     "simulated",
     "dashboard",
@@ -62,7 +65,14 @@ _BY_PIP = frozenset({"functions", "swarm_cluster"})
 _LIMIT_S = 600.0
 #: Backups copy 10 GB three times, which takes about 25 minutes on two cores; fleets have 10,000 devices,
 #: and deltas download and pack fourteen layers.
-_LONGER_S = {"backups": 3000.0, "small_files": 1800.0, "fleets": 1800.0, "deltas": 1200.0}
+_LONGER_S = {
+    "backups": 3000.0,
+    "small_files": 1800.0,
+    "fleets": 1800.0,
+    "deltas": 1200.0,
+    "crowded": 1200.0,
+    "rebuilds": 1200.0,
+}
 _DOCS = Path(__file__).resolve().parents[2] / "docs"
 
 

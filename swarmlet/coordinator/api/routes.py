@@ -109,6 +109,7 @@ from swarmlet.model.requests import (
     FilesRequest,
     ImageRequest,
     LabelsRequest,
+    LayersRequest,
     MigrateRequest,
     MintRequest,
     OneOffRequest,
@@ -131,6 +132,7 @@ from swarmlet.model.uploads import (
     ImageView,
     InterpreterList,
     KeyView,
+    LayerList,
     SecretList,
     SecretView,
 )
@@ -341,7 +343,7 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
   "workloads": (
     Route("GET", "/v1/workloads", _VIEWER, handlers.list_workloads,
           "List the workloads", WorkloadList | Page[WorkloadRow],
-          query=("after", "limit", "view", "all", "node"), part=True),
+          query=("after", "limit", "view", "all", "node", "app"), part=True),
     Route("GET", "/v1/workloads/{ref}", _VIEWER, handlers.get_workload,
           "Show a workload", WorkloadView, query=("wait",), part=True, devices=_EITHER),
     Route("GET", "/v1/workloads/{ref}/logs", _VIEWER, handlers.logs,
@@ -484,6 +486,8 @@ _BY_TAG: dict[str, tuple[Route, ...]] = {
           "Show how much of a file is uploaded", ContentView, part=True),
     Route("PUT", "/v1/content/{digest}", _OPERATOR, handlers.add_content,
           "Upload a chunk of a file", ContentView, bytes, query=("offset", "size"), part=True),
+    Route("POST", "/v1/layers", _OPERATOR, Operation("images.known_layers.find_layers"),
+          "Find the layers of an image that pushed images have", LayerList, LayersRequest),
     Route("GET", "/v1/images", _VIEWER, Operation(pushed.listing),
           "List the pushed images", ImageList),
     Route("POST", "/v1/images", _OPERATOR, Operation(pushed.push),

@@ -79,7 +79,7 @@ def read_image(content: Content, digest: str, platform: str) -> StoredImage:
         manifest = oci.read_manifest(text := read_text(content, digest))
     if manifest.config is None or len(manifest.layers) > _MOST_LAYERS:
         raise ValueError("the image has nested indexes or too many layers")
-    plain = oci.read_plain_digests(read_text(content, manifest.config.sha256), manifest)
+    plain = oci.read_layer_digests(read_text(content, manifest.config.sha256), manifest)
     layers = (
         StoredLayer(own, part.sha256, part.size) for own, part in zip(plain, manifest.layers, strict=True)
     )

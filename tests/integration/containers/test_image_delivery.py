@@ -22,7 +22,7 @@ import pytest
 from msgspec.structs import replace
 
 from swarmlet.client.docker.image_export import Archive
-from swarmlet.client.docker.image_upload import _exported
+from swarmlet.client.docker.image_upload import _requested
 from swarmlet.client.uploads import Brought
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.image_supply.delta_maker import DeltaMaker
@@ -76,7 +76,7 @@ def exported(name: str, place: Path, socket: str = "/var/run/docker.sock") -> Wo
         return Brought(digest, (place / digest).stat().st_size, 0)
 
     archive = Archive(bring, lambda _layer: None)
-    with _exported(socket, name) as body:
+    with _requested(socket, name, "get") as body:
         archive.read(body)
     (manifest,) = archive.manifests()
     assert str(manifest.platform) == "linux/amd64"

@@ -18,7 +18,7 @@ import msgspec
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_messages import Delta, Offer
 from swarmlet.model.image_stores import make_alias
-from swarmlet.model.oci import Manifest, Platform, read_manifest, read_plain_digests
+from swarmlet.model.oci import Manifest, Platform, read_layer_digests, read_manifest
 from swarmlet.model.spec import Pushed
 from swarmlet.model.workload import WorkloadSpec, image_of
 from swarmlet.workloads.containers.engine import Engine
@@ -121,7 +121,7 @@ class Deliveries:
         assert config is not None  # noqa: S101 - no index is chosen or offered
         path = await self._contents.get(config.sha256, config.size)
         with _reading(config.sha256):
-            layers = read_plain_digests(await asyncio.to_thread(path.read_bytes), manifest)
+            layers = read_layer_digests(await asyncio.to_thread(path.read_bytes), manifest)
         return Parcel(manifest, config, layers, name, called)
 
     async def _has(self, manifest: Manifest, name: str) -> bool:
