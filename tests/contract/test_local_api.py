@@ -23,6 +23,7 @@ from swarmlet.link import messages as m
 from tests.contract.test_metrics import NAMED
 from tests.fakes.progress import Recorder
 from tests.fakes.scripted import Scripted
+from tests.fakes.waiting import eventually
 
 
 @pytest.fixture(autouse=True)
@@ -97,7 +98,11 @@ def test_cluster_status_tells_the_connection(tmp_path):
 
 
 def test_metrics_have_the_six_names_and_live_values(tmp_path):
-    (code, headers, body), _, _ = with_agent(tmp_path, lambda found: get(found.api_port, "/metrics"))
+    def scrape(found):
+        eventually(lambda: b"cpu_usage" in get(found.api_port, "/metrics")[2], "the first measurement")
+        return get(found.api_port, "/metrics")
+
+    (code, headers, body), _, _ = with_agent(tmp_path, scrape)
     assert code == 200
     assert headers["Content-Type"].startswith("text/plain; version=")
     samples = {
