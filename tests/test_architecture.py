@@ -43,7 +43,8 @@ OWNERS = {
     "prometheus_client": {"report/metrics.py", "coordinator/views/metrics.py"},
     "hashlib": {"model/digest.py", "cli/admin/template_files"},
     "h11": {"coordinator/domains/proxy_client.py", "report/http.py"},
-    "aiohttp": {f"coordinator/{folder}" for folder in ("api", "dashboard", "http", "kube", "peers")},
+    "aiohttp": {f"coordinator/{folder}" for folder in ("api", "dashboard", "http", "kube", "peers")}
+    | {"coordinator/image_supply/registry_client.py"},
     "jsonpatch": {"coordinator/kube/protocol/patches.py"},
     "cffi": {"hardware/nvml.py"},
     "yaml": {

@@ -61,6 +61,8 @@ type Volume = {
 type Backup = { name: string; app: string; made_ms: number; size: number; verified?: boolean };
 
 type Fault = { line: number; path: string; text: string };
+type Download = { nodes: string[]; size: number; whole: number; space: number; lacking?: string[] };
+type PriceLine = { doing?: string; downloads?: Download[]; unpriced?: Record<string, string> };
 type Arriving = { image: string; node: string; done?: number; total?: number };
 type Exposure = { kind: string; what: string; machine: string; address: string; public: boolean | null; is_new: boolean; note: string; admits: string[] };
 type Change = {

@@ -28,7 +28,7 @@ def test_a_linked_document_is_there(link: str) -> None:
 
 
 def test_the_figures_are_those_of_the_benchmarks() -> None:
-    figures = re.findall(r"[\d.]+ (?:MB|s)\b", README.partition("## Figures")[2].partition("\n## ")[0])
-    benchmarks = (ROOT / "docs/benchmarks.md").read_text()
-    assert len(figures) == 7
+    figures = re.findall(r"[\d.]+ (?:kB|MB|s)\b", README.partition("## Figures")[2].partition("\n## ")[0])
+    benchmarks = "".join((ROOT / f"docs/{page}.md").read_text() for page in ("benchmarks", "concepts/deltas"))
+    assert len(figures) == 9
     assert [figure for figure in figures if f"| {figure}" not in benchmarks] == []

@@ -57,6 +57,7 @@ def test_every_native_kind_has_an_entry() -> None:
         "identity-mismatch",
         "tls-config", "internal", "reaper", "csr", "directory-missing",
         "random-unavailable", "gossip-damaged", "token-exporter", "carry-failed",
+        "delta-damaged",  # becomes the reason for a whole download
     }  # fmt: skip
 
 

@@ -1,23 +1,25 @@
+// @ts-check
 // What the devices of a fleet would download for a deployment. The coordinator may need minutes to find that out.
 import { html, useEffect, useState } from "./vendor/preact.js";
 import { counted, few, size } from "./parts.js";
 import { followPrice } from "./deploying.js";
 import { Icon } from "./icon.js";
 
+/** @param {{ of: import("./deploying.js").Translation }} props */
 export function Downloads({ of: checked }) {
-  const [line, setLine] = useState({});
+  const [line, setLine] = useState(/** @type {PriceLine} */ ({}));
   useEffect(() => {
     let isShown = true;
     setLine({});
     (async () => {
       for await (const next of followPrice(checked)) {
         if (!isShown) return;
-        setLine((last) => (next.found && !last.doing ? last : next));
+        setLine((/** @type {PriceLine} */ last) => (next.found && !last.doing ? last : next));
       }
     })().catch((why) => isShown && setLine({ doing: `Unknown: ${why.what}` }));
     return () => { isShown = false; };
   }, [checked]);
-  const { doing, downloads = [], unpriced = {} } = line;
+  const { doing, downloads = [], unpriced = {} } = /** @type {PriceLine} */ (line);
   if (!doing && downloads.length + Object.keys(unpriced).length === 0) return null;
   const total = downloads.reduce((sum, one) => sum + one.size * one.nodes.length, 0);
   return html`<h2>What the devices would download${total > 0 && `: ${size(total)} in all`}</h2>

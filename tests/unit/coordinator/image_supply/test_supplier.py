@@ -55,7 +55,17 @@ def store(content, *layers):
 
 
 def ask(source, name="", pushed="", held=(), login=""):
-    return asyncio.run(source.answer(Question(name, pushed, AMD64, tuple(held)), login))
+    return run(source.answer(Question(name, pushed, AMD64, tuple(held)), login))
+
+
+def run(answering):
+    async def finish():
+        answer = await answering
+        for transport in [*asyncio.get_running_loop()._transports.values()]:
+            transport.abort()  # the loop ends before TLS has said goodbye
+        return answer
+
+    return asyncio.run(finish())
 
 
 def rebuild(content, offer, *layers):
@@ -150,7 +160,7 @@ def test_no_offer_is_made_of_what_a_registry_refuses_damages_or_sends_in_the_cle
     assert (offer.manifest, layer[:12] in offer.why, content.has(layer)) == ("", True, False)
     registry.files[layer] = files[layer]
     assert ask(source, name).offer.manifest == digest
-    elsewhere = asyncio.run(source.answer(Question(name, "", "linux/arm/v7", ()), ""))
+    elsewhere = run(source.answer(Question(name, "", "linux/arm/v7", ()), ""))
     assert elsewhere.offer.why == "the image is not made for linux/arm/v7"
 
 

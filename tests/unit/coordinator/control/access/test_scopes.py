@@ -204,6 +204,7 @@ PARAMETERS = {
     "parts": ("true",), "port": ("80",), "previous": ("true",), "replica": ("0",), "since": ("1",),
     "size": ("1",), "span": ("hour", "week"), "tail": ("1",), "view": ("brief",), "wait": tuple(Goal),
     "watch": ("nodes",), "where": ("room==lab",), "node": ("lab-pi",), "state": ("all",),
+    "app": ("shop",),
 }  # fmt: skip
 
 
