@@ -8,6 +8,7 @@ import re
 import subprocess
 
 import docker
+import docker.errors
 import pytest
 
 from tests.fakes.images import shell_tar
@@ -33,9 +34,12 @@ def make_version(number: int, library: int | None = None) -> tuple[str, dict[str
     return make_image([shell_tar(), large, make_layer({"program": str(number).encode()})], number)
 
 
-def list_tags(device: MeteredDevice) -> list[str]:
-    with contextlib.closing(docker.APIClient(base_url=f"unix://{device.engine}", version="auto")) as client:
-        return sorted(tag for image in client.images() for tag in image["RepoTags"] or ())
+def lacks_tag(device: MeteredDevice, part: str) -> bool:
+    """Return whether no tag of the engine has a part; listing fails while an image is being removed."""
+    client = docker.APIClient(base_url=f"unix://{device.engine}", version="auto")
+    with contextlib.closing(client), contextlib.suppress(docker.errors.NotFound):
+        return not any(part in tag for image in client.images() for tag in image["RepoTags"] or ())
+    return False
 
 
 @pytest.mark.parametrize("is_apart", [False, True], ids=["pull", "archive"])
@@ -83,9 +87,9 @@ def test_a_device_needs_no_registry_and_each_layer_leaves_that_once(world: World
 
         for number in (4, 5):
             assert device.update(registry.publish(str(number), make_version(number)))[0] < FEW
-        eventually(lambda: not any(tag.endswith(":1") for tag in list_tags(device)), "the oldest image to go")
-        first = hash_bytes(registry.files["1"])
-        eventually(lambda: not any(first in tag for tag in list_tags(device)), "its digest to go too")
+        eventually(lambda: lacks_tag(device, "web:1"), "the oldest image to go")
+        eventually(lambda: lacks_tag(device, hash_bytes(registry.files["1"])), "its digest to go too")
+        assert not lacks_tag(device, hash_bytes(registry.files["4"]))
 
 
 def test_a_low_data_node_needs_no_registry_and_any_other_node_pulls(world: World) -> None:
