@@ -76,7 +76,6 @@ class DeltaDecoder:
             NativeError: ``delta-damaged``.
         """
 
-
 def hash_sha256(data: bytes, /) -> bytes:
     """Return the 32 bytes of the SHA-256 of some bytes."""
 
