@@ -124,14 +124,14 @@ class Contents:
                 del self._asking[want.number]
         return offer
 
-    async def make_room(self, size: int) -> None:
-        """Make space for ``size`` more bytes in the folder.
+    async def make_room(self, size: int, *kept: str) -> None:
+        """Make space for ``size`` more bytes in the folder, sparing the files in use and those in ``kept``.
 
         Raises:
             SwarmletError: ``SWL-302`` the disk is full, ``SWL-506`` that is more than this node lends.
         """
         if self.room is not None:
-            await asyncio.to_thread(self.room.make, self._directory, size, self._in_use())
+            await asyncio.to_thread(self.room.make, self._directory, size, {*kept, *self._in_use()})
 
     async def get(self, digest: str, size: int) -> Path:
         """Return a file once it is here; may be cancelled.
@@ -145,9 +145,7 @@ class Contents:
             received = await asyncio.to_thread(self._look, digest)
             if received is None:
                 return path
-            if self.room is not None:
-                needed = {digest, *self._in_use()}
-                await asyncio.to_thread(self.room.make, self._directory, size - received, needed)
+            await self.make_room(size - received, digest)
             if digest not in self._wanted:
                 if path.exists():  # another caller's download ended meanwhile
                     return path
