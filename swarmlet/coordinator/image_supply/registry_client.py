@@ -15,6 +15,7 @@ import msgspec
 
 from swarmlet import decoding
 from swarmlet.model import oci
+from swarmlet.model.address import is_loopback
 from swarmlet.model.names import is_digest
 
 _ACCEPT: Final = {"Accept": f"{oci.INDEX}, {oci.MANIFEST}, {oci.OCI_INDEX}, {oci.OCI_MANIFEST}"}
@@ -38,11 +39,13 @@ class _Grant(msgspec.Struct):
 def is_local_registry(image: str) -> bool:
     """Return whether the registry of an image is another one on each machine, as ``localhost:5000`` is."""
     host = urlsplit(f"//{oci.registry_of(image)}").hostname or ""
+    if is_loopback(host):
+        return True
     try:
         address = ipaddress.ip_address(host)
     except ValueError:
-        return host == "localhost" or host.endswith(".localhost")
-    return address.is_loopback or address.is_link_local or address.is_unspecified
+        return False
+    return address.is_link_local or address.is_unspecified
 
 
 def find_repository(image: str) -> str:

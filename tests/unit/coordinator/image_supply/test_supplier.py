@@ -192,7 +192,7 @@ def test_a_name_leads_where_docker_would_look(name, url, reference):
 
 
 @pytest.mark.parametrize(
-    "host", ["localhost", "localhost:5000", "127.0.0.2:5000", "[::1]:5000", "169.254.0.9"]
+    "host", ["localhost", "localhost:5000", "localhost.:5000", "127.0.0.2:5000", "[::1]:5000", "169.254.0.9"]
 )
 def test_the_registry_of_a_device_itself_is_not_looked_for_on_the_coordinator(host):
     assert registry_client.is_local_registry(f"{host}/web:1")
