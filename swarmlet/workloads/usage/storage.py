@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Final
 
 from swarmlet.workloads.lifecycle.replica import Key
@@ -62,6 +62,8 @@ class StorageWatch:
         self._contents = contents
         self._volumes = volumes
         self._layers = layers
+        #: The assignments that were ended for the lent disk, for as long as they have files.
+        self._ended: set[str] = set()
 
     async def run(self) -> None:
         """Watch until cancelled."""
@@ -106,20 +108,26 @@ class StorageWatch:
             return spare
         lent = int(self._limits.storage_gb * 1e9)
         used = await self._contents.fit(lent, usage)
-        full = storage_refusal(used, self._limits)
-        # When that workload is being ended already, no other workload is ended for it.
-        key = None if full is None else self._running().get(grown_most(usage, before))
-        if key is not None:
-            self._end(key, str(full))
+        self._ended &= usage.keys()
+        name = choose_culprit(usage, before, self._ended, used - lent)
+        if (key := self._running().get(name)) is not None:
+            self._ended.add(name)
+            self._end(key, str(storage_refusal(used, self._limits)))
         return min(spare, lent - used)
 
 
-def grown_most(usage: Mapping[str, int], before: Mapping[str, int]) -> str:
-    """Return the name whose usage grew most since ``before``, of equal ones the largest; "" for none.
+def choose_culprit(
+    usage: Mapping[str, int], before: Mapping[str, int], ended: Collection[str], excess: int
+) -> str:
+    """Return the name that has to end because all use ``excess`` bytes too many; "" for none.
 
-    A workload with old data must not end because a new workload fills the disk.
+    It is the one whose usage grew most since ``before``, of equal ones the largest: a workload with old data
+    must not end because a new one fills the disk. Nor does any end for the files of those already ``ended``.
     """
-    return max(usage, key=lambda name: (usage[name] - before.get(name, 0), usage[name]), default="")
+    if excess < sum(usage[name] for name in ended):
+        return ""
+    others = (name for name in usage if name not in ended)
+    return max(others, key=lambda name: (usage[name] - before.get(name, 0), usage[name]), default="")
 
 
 async def watch_volumes(volumes: Volumes, until: Callable[[Callable[[], object]], Awaitable[None]]) -> None:
