@@ -166,6 +166,9 @@ class Hush(threading.Thread):
 
 # ---- an outside observer
 
+#: ``PF_FORKNOEXEC`` in the flags of proc_pid_stat(5): the agent's child that makes a namespace.
+_FORKED_WITHOUT_EXEC = 0x40
+
 
 class Run(NamedTuple):
     """One process of a replica, as seen from outside; ``end`` is when it was missed. Monotonic seconds."""
@@ -226,7 +229,8 @@ class Watch:
                     continue
                 device, work, name = place.removeprefix(self._directory + "/").split("/")[:3]
                 state = Path(f"/proc/{entry}/stat").read_text().rpartition(")")[2].split()
-                if work == "work" and state[0] != "Z" and state[3] == entry:
+                is_program = state[0] != "Z" and not int(state[6]) & _FORKED_WITHOUT_EXEC
+                if work == "work" and is_program and state[3] == entry:
                     yield (int(entry), place), (device, name)
 
     @property

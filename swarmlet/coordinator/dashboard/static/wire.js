@@ -35,6 +35,8 @@ export class Refusal extends Error {
 
 // ---- who we are
 
+const SIGN_IN_TRIES = 3;
+
 /** Returns whether an address brings a code. */
 export const hasCode = (hash) => /^#[ti]=/.test(hash);
 
@@ -46,16 +48,20 @@ export async function begin() {
   const [, kind, code] = /^#([ti])=([\w-]+)/.exec(location.hash) || [];
   if (!code) return null;
   history.replaceState(null, "", `${location.pathname}#/`);
-  try {
-    if (kind === "i") await logIn(code);
-    else {
-      const answer = await fetch(`${HOME}/session`, { method: "POST", body: code });
-      if (answer.ok) localStorage.setItem(SESSION, await answer.text());
+  for (let left = SIGN_IN_TRIES; left; left--) { // the address no longer has the code, so a reload cannot repeat this
+    try {
+      await (kind === "i" ? logIn(code) : openSession(code));
+      break;
+    } catch (why) {
+      if (why instanceof Refusal && why.code) return why;
     }
-  } catch (why) {
-    if (why instanceof Refusal && why.code) return why;
   }
   return null; // of all else the stream finds out too, and says so
+}
+
+async function openSession(code) {
+  const answer = await fetch(`${HOME}/session`, { method: "POST", body: code });
+  if (answer.ok) localStorage.setItem(SESSION, await answer.text());
 }
 
 async function logIn(code) {
