@@ -20,7 +20,7 @@ from swarmlet.coordinator.state.domains import DASHBOARD, DASHBOARD_ROUTE, stopp
 from swarmlet.coordinator.state.names import has_failed, is_over
 from swarmlet.coordinator.state.proxy_status import ProxyStatus
 from swarmlet.coordinator.state.service_directory import ServiceDirectory, acting_scopes, app_of
-from swarmlet.coordinator.state.stand_ins import StandIns
+from swarmlet.coordinator.state.stand_ins import StandIns, is_of_one_node
 from swarmlet.coordinator.state.targets import Backend, Target, TargetKind, serves
 from swarmlet.coordinator.store.results import Result
 from swarmlet.link import network_messages as net
@@ -156,7 +156,7 @@ class NetworkState:
 
     def _make_directory(self) -> ServiceDirectory:
         scopes, dashboard = acting_scopes(self._cluster.people.everybody()), self._cluster.dashboard
-        rows = [*(row for row in self._workloads.values() if not row.is_on_device), *self._stand_ins.rows]
+        rows = [*(row for row in self._workloads.values() if not is_of_one_node(row)), *self._stand_ins.rows]
         return ServiceDirectory(rows, scopes, self._ended, self._stopped, dashboard)
 
     # ---- changes
@@ -184,7 +184,7 @@ class NetworkState:
     def _touch_node(self, node_uid: str) -> None:
         """Note a change of a node; no other table depends on one that only has fleets, and no neighbours."""
         ids = (key for keys in self._places.list_apps(node_uid).values() for key in keys)
-        if self._neighbours.get(node_uid) or not all(self._workloads[key].is_on_device for key in ids):
+        if self._neighbours.get(node_uid) or not all(is_of_one_node(self._workloads[key]) for key in ids):
             self.version += 1
         else:
             self.touched.add(node_uid)
@@ -206,7 +206,7 @@ class NetworkState:
     def _put_workload(self, workload_id: str) -> bool:
         """Follow a workload; return whether it has names or ports that others may use, or had them."""
         before, row = self._workloads.pop(workload_id, None), self._cluster.workloads.get(workload_id)
-        if (known := row or before) and known.fleet_role:
+        if (known := row or before) and (known.fleet_role or is_of_one_node(known)):
             return self._put_on_device(workload_id, row)
         had_ended = workload_id in self._ended
         self._ended.discard(workload_id)
@@ -233,7 +233,7 @@ class NetworkState:
         return before is not None
 
     def _put_on_device(self, workload_id: str, row: WorkloadRecord | None) -> bool:
-        """Follow a workload of a fleet; return whether that changes what the fleet reaches."""
+        """Follow a workload of a fleet, or a task on one node; return whether its app reaches others now."""
         hosts = frozenset(self._cluster.replicas(workload_id).homes if row else ())
         earlier = self._places.put_workload(workload_id, app_of(row.spec) if row else "", hosts)
         self.touched.update(earlier, hosts)
@@ -264,7 +264,7 @@ class NetworkState:
             {port: printable(report.closed[port], net.MOST_TEXT) for port in _ports(tuple(report.closed))},
         )
         self._changed.add(row.workload_id)
-        if row.is_on_device:
+        if is_of_one_node(row):
             self.touched.add(node_uid)
         else:
             self.version += 1
@@ -299,7 +299,7 @@ class NetworkState:
             workload_id = self._changed.pop()
             self._endpoints.pop(workload_id, None)
             apps.update(callers.get(workload_id, ()))
-            if (row := self._workloads.get(workload_id)) and row.is_on_device:
+            if (row := self._workloads.get(workload_id)) and is_of_one_node(row):
                 for node_uid in self._cluster.replicas(workload_id).homes:
                     self._places.outdate_on(node_uid, (app_of(row.spec),))
                     self._found.get(app_of(row.spec), {}).pop(node_uid, None)

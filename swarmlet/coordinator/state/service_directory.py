@@ -411,10 +411,11 @@ class ServiceDirectory:
     def _scopes_of(self, row: WorkloadRecord) -> frozenset[str]:
         if row.fleet_role:  # its technicians see it, but decide nothing about what it reaches
             return frozenset()
-        if row.workload_id not in self._scopes_by_id:
-            scopes = (scope for scope in self.scopes if has_workload(scope, row.spec))
-            self._scopes_by_id[row.workload_id] = frozenset(scopes)
-        return self._scopes_by_id[row.workload_id]
+        if (scopes := self._scopes_by_id.get(row.workload_id)) is None:
+            scopes = frozenset(scope for scope in self.scopes if has_workload(scope, row.spec))
+            if row.workload_id in self._rows:  # nothing would remove those of a task with a stand-in
+                self._scopes_by_id[row.workload_id] = scopes
+        return scopes
 
 
 def _rank_by_age(row: WorkloadRecord) -> tuple[int, str]:

@@ -13,6 +13,11 @@ from swarmlet.model.digest import sha256_hex
 from swarmlet.model.records import WorkloadRecord
 
 
+def is_of_one_node(row: WorkloadRecord) -> bool:
+    """Return whether a workload is a service on a device, or a task like that or like a daemon."""
+    return row.is_on_device or bool(row.spec.one_off and row.spec.one_off.node_uid)
+
+
 class StandIns:
     """One workload without replicas for each set of networks and names that a service has on any device."""
 
@@ -49,4 +54,7 @@ def _name_stand_in(row: WorkloadRecord) -> str:
     spec = row.spec
     own = spec.container.own_networks if spec.container else None
     networks = spec.names or (), spec.together or None, spec.network, own or None
-    return sha256_hex(msgspec.json.encode((spec.app, spec.name, networks)))[:16]
+    kind: tuple[object, ...] = spec.app, spec.name
+    if like := spec.one_off:  # its other constraints say which limited people see it
+        kind = like.app, like.of, like.together, sorted({*spec.constraints} - {f"id=={like.node_uid}"})
+    return sha256_hex(msgspec.json.encode((*kind, networks)))[:16]

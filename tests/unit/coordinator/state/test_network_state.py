@@ -12,7 +12,7 @@ from swarmlet.link import network_messages as net
 from swarmlet.model.membership import NodeState
 from swarmlet.model.spec import ContainerOptions, Mode, Port, PortProtocol
 from swarmlet.model.states import AssignmentState
-from swarmlet.model.workload import MOST_PORTS, Kind, RestartPolicy
+from swarmlet.model.workload import MOST_PORTS, Kind, OneOff, RestartPolicy
 from tests.fakes.network import ANA, IN_LAB, Named, http, pod, service
 from tests.fakes.records import workload
 
@@ -313,3 +313,19 @@ def test_a_report_is_cut_to_its_limits() -> None:
     assert {*kept.ready.values(), kept.opened} == {tuple(range(1, MOST_PORTS - 2))}
     assert (len(kept.ready), len(kept.problems), len(kept.problems[0])) == (16, 8, 400)
     assert kept.problems[0].isprintable()
+
+
+def test_a_task_on_one_node_outdates_no_other_table_once_its_like_has_run() -> None:
+    named = shop()
+    named.run(service("shop/agent", mode=Mode.DAEMON), "a", "b", "c")
+
+    def run_task(node: str) -> None:
+        like = OneOff("shop-agent", "shop", node_uid=node)
+        named.run(workload(f"task-{node}", one_off=like, constraints=(f"id=={node}",)), node, ports=())
+
+    run_task("a")
+    named.table_of("a")
+    version = named.state.version
+    run_task("c")
+    assert (named.state.version, "shop" in named.state.take_changes("a").sections) == (version, False)
+    assert {"task-c", "shop/shop-db"} <= named.table_of("c").keys()
