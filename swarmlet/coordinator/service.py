@@ -30,7 +30,7 @@ from swarmlet.coordinator.host.addresses import reached_at
 from swarmlet.coordinator.host.listeners import listen
 from swarmlet.coordinator.host.own_address import KnownAddress, OwnAddress
 from swarmlet.coordinator.http import sockets
-from swarmlet.coordinator.layer_checks import LayerChecks
+from swarmlet.coordinator.image_supply.layer_checks import LayerChecks
 from swarmlet.coordinator.nodes.connections import node_bytes
 from swarmlet.coordinator.nodes.expired_certificates import ExpiredCertificates
 from swarmlet.coordinator.nodes.heard_nodes import Attendance

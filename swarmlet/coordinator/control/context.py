@@ -16,10 +16,10 @@ from swarmlet.coordinator.control.access.roles import Access, Role
 from swarmlet.coordinator.control.client_leases import ClientLeases
 from swarmlet.coordinator.control.watches import Watches
 from swarmlet.coordinator.host.own_address import KnownAddress
+from swarmlet.coordinator.image_supply.layer_checks import LayerChecks
 from swarmlet.coordinator.image_supply.offers import Offers
 from swarmlet.coordinator.joining.minter import Minter
 from swarmlet.coordinator.joining.pairing import PairingService
-from swarmlet.coordinator.layer_checks import LayerChecks
 from swarmlet.coordinator.log_collector import LogCollector
 from swarmlet.coordinator.mesh.hub import Hub
 from swarmlet.coordinator.nodes.members import Members

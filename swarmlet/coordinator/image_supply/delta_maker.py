@@ -5,33 +5,22 @@ The layers are unpacked into temporary files, so any size needs about 100 MB of 
 
 from __future__ import annotations
 
-import gzip
-import os
 import tempfile
 import threading
-import zlib
 from collections.abc import Iterable, Iterator
 from functools import partial
-from typing import IO, Final, NamedTuple
+from typing import IO, Final
 
 from swarmlet import _native
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.image_supply.delta_rules import Comparison
-from swarmlet.coordinator.image_supply.stored_images import StoredLayer
+from swarmlet.coordinator.image_supply.stored_images import StoredLayer, unpack_layer
 from swarmlet.link import deltas
-from swarmlet.link.stream_messages import Delta, Layer
+from swarmlet.link.stream_messages import Delta, Layer, Offer
 from swarmlet.model.digest import sha256, sha256_of_file
 
-_GZIP, _ZSTD = b"\x1f\x8b", b"\x28\xb5\x2f\xfd"
 #: A layer whose blocks keep more of its bytes than this has too little in common with the old ones.
 _MOST_KEPT: Final = 0.9
-
-
-class Made(NamedTuple):
-    """Old layers, and deltas that need them; none of either if whole layers are about as small."""
-
-    old: tuple[Layer, ...] = ()
-    deltas: tuple[Delta, ...] = ()
 
 
 class DeltaMaker:
@@ -40,8 +29,8 @@ class DeltaMaker:
     def __init__(self, content: Content, stopping: threading.Event) -> None:
         self._content, self._stopping = content, stopping
 
-    def make(self, comparison: Comparison) -> Made:
-        """Return deltas for those new layers that they make smaller.
+    def make(self, comparison: Comparison) -> Offer:
+        """Return deltas for those new layers that they make smaller, with the old layers that they need.
 
         Raises:
             OSError: A layer is no longer stored, or the disk is too full.
@@ -56,7 +45,7 @@ class DeltaMaker:
             encoder = _native.DeltaEncoder(joined.fileno())
         made = tuple(filter(None, (self._make_delta(encoder, layer) for layer in comparison.new)))
         saving = sum(delta.layer.packed - delta.size for delta in made)
-        return Made(tuple(old), made) if saving >= comparison.least_saving else Made()
+        return Offer(old_layers=tuple(old), deltas=made) if saving >= comparison.least_saving else Offer()
 
     def _make_delta(self, encoder: _native.DeltaEncoder, layer: StoredLayer) -> Delta | None:
         sizes: list[int] = []
@@ -80,16 +69,9 @@ class DeltaMaker:
     def _unpack(self, layer: StoredLayer) -> Iterator[bytes]:
         """Yield the plain archive of a layer in blocks, and check its digest in the end."""
         found = sha256()
-        with os.fdopen(self._content.open(layer.file, 0), "rb") as file:
-            if (head := os.pread(file.fileno(), len(_ZSTD), 0)) == _ZSTD:
-                raise ValueError("its layers are packed with zstd")
-            plain = gzip.GzipFile(fileobj=file) if head.startswith(_GZIP) else file
-            try:
-                while piece := plain.read(_native.DELTA_BLOCK):
-                    found.update(piece)
-                    yield piece
-            except (EOFError, zlib.error) as fault:
-                raise ValueError(f"the layer {layer.file[:12]} is damaged: {fault}") from fault
+        for piece in unpack_layer(self._content, layer.file, _native.DELTA_BLOCK):
+            found.update(piece)
+            yield piece
         if found.hexdigest() != layer.digest:
             raise ValueError(f"the layer {layer.file[:12]} is not the one that its image names")
 

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import gzip
-import os
-import zlib
 from collections.abc import Container
 from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.content_store import Content
+from swarmlet.coordinator.image_supply.stored_images import unpack_layer
 from swarmlet.model.digest import sha256
 
 _PIECE: Final = 1024 * 1024
@@ -48,12 +46,11 @@ class LayerChecks:
     def _unpack(self, content: Content, digest: str) -> Unpacked | None:
         plain, size = sha256(), 0
         try:
-            with os.fdopen(content.open(digest, 0), "rb") as file, gzip.GzipFile(fileobj=file) as layer:
-                while piece := layer.read(_PIECE):
-                    if self._is_closed:
-                        return None
-                    plain.update(piece)
-                    size += len(piece)
-        except (OSError, EOFError, zlib.error):
+            for piece in unpack_layer(content, digest, _PIECE):
+                if self._is_closed:
+                    return None
+                plain.update(piece)
+                size += len(piece)
+        except (OSError, ValueError):
             return None
-        return Unpacked(plain.hexdigest(), size)
+        return None if plain.hexdigest() == digest else Unpacked(plain.hexdigest(), size)

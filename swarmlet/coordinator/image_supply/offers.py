@@ -1,4 +1,4 @@
-"""Answers the nodes' questions about images. All else of this package is loaded with the first one."""
+"""Answers the nodes' questions about images. What makes the answers is loaded with the first one."""
 
 from __future__ import annotations
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import gzip
 import os
-from collections.abc import Iterable
+import zlib
+from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from swarmlet.coordinator.content_store import Content
@@ -18,6 +20,7 @@ _RUNS: Final = {
 }
 #: No engine runs an image with more layers.
 _MOST_LAYERS: Final = 128
+_GZIP, _ZSTD = b"\x1f\x8b", b"\x28\xb5\x2f\xfd"
 
 
 class StoredLayer(NamedTuple):
@@ -64,6 +67,24 @@ def read_text(content: Content, digest: str) -> bytes:
     content.progress_of(digest)
     with os.fdopen(content.open(digest, 0), "rb") as file:
         return file.read(oci.MOST_BYTES)
+
+
+def unpack_layer(content: Content, digest: str, block: int) -> Iterator[bytes]:
+    """Yield the plain archive in the file of a layer, in pieces of ``block`` bytes.
+
+    Raises:
+        OSError: It is not stored, or cannot be read.
+        ValueError: It cannot be unpacked.
+    """
+    with os.fdopen(content.open(digest, 0), "rb") as file:
+        if (head := os.pread(file.fileno(), len(_ZSTD), 0)) == _ZSTD:
+            raise ValueError("its layers are packed with zstd")
+        plain = gzip.GzipFile(fileobj=file) if head.startswith(_GZIP) else file
+        try:
+            while piece := plain.read(block):
+                yield piece
+        except (EOFError, zlib.error) as fault:
+            raise ValueError(f"the layer {digest[:12]} is damaged: {fault}") from fault
 
 
 def read_image(content: Content, digest: str, platform: str) -> StoredImage:

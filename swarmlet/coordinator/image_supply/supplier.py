@@ -135,7 +135,8 @@ class Supplier:
             from swarmlet.coordinator.image_supply.delta_maker import DeltaMaker  # noqa: PLC0415 - needs lzma
         except ImportError as lack:
             raise ValueError(f"its Python lacks the module {lack.name}") from lack
-        old, deltas = DeltaMaker(self._content, self._stopping).make(comparison)
+        offer = DeltaMaker(self._content, self._stopping).make(comparison)
+        deltas = offer.deltas
         sizes = {"bytes": sum(one.size for one in deltas), "whole": sum(one.layer.packed for one in deltas)}
         logger.info("compared two versions of an image", extra={"deltas": len(deltas), **sizes})
-        return Offer(old_layers=old, deltas=deltas)
+        return offer

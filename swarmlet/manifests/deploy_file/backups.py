@@ -1,13 +1,9 @@
-"""Reads ``backup`` of a file and of its workloads, and finds what contradicts itself in it. Pure."""
+"""Reads ``backup`` of a file and of its workloads. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-
 from swarmlet.manifests.document import Fault, Value
 from swarmlet.model import cron
-from swarmlet.model.spec import BackupPolicy
-from swarmlet.model.workload import WorkloadFields
 
 
 def for_all(top: Value | None, faults: list[Fault]) -> Value | None:
@@ -49,21 +45,3 @@ def _written_out(name: str, value: Value) -> Value:
         words = ("/bin/sh", "-c", text)
         return value._replace(content=[value._replace(content=word, quoted=True) for word in words])
     return value._replace(content=cron.WORDS.get(text.lower(), text)) if name == "schedule" else value
-
-
-def disagreements(workloads: Iterable[WorkloadFields]) -> Iterator[tuple[str, str, str]]:
-    """Yield the workload, field and fault where the backup of one application has two schedules or places."""
-    first: tuple[str, BackupPolicy] | None = None
-    for workload in workloads:
-        if not workload.backup or not workload.backup.schedule:
-            continue
-        name, policy = first = first or (workload.name, workload.backup)
-        for field in ("schedule", "timezone", "folder", "node"):
-            own, other = getattr(workload.backup, field), getattr(policy, field)
-            if own != other:
-                detail = f"backup.{field} is {own!r} here, but for {name} it is {other!r}"
-                yield (
-                    workload.name,
-                    field,
-                    f"{detail}: all workloads of an app must have the same backup settings",
-                )

@@ -19,6 +19,7 @@ from swarmlet import decoding
 from swarmlet.config.parse import SIZES, in_units
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests import body, pasted_text, shell_words
+from swarmlet.manifests.backup_conflicts import list_backup_conflicts
 from swarmlet.manifests.budget import (
     MOST_ENTRIES,
     MOST_FAULTS,
@@ -146,7 +147,7 @@ def parse_workloads(root: Value) -> tuple[FileRequests, list[Fault]]:
         for name, awaited, detail in find_order_faults(requests):
             faults.append(_at(entries[name], ("after", awaited)).fault(detail))
     faults.extend(_published_twice(requests, workloads.content))
-    for name, field, detail in backups.disagreements(requests if app else ()):
+    for name, field, detail in list_backup_conflicts(requests if app else ()):
         faults.append(_at(entries[name], ("backup", field)).fault(detail))
     return FileRequests(app, requests, fleet), list(dict.fromkeys(faults))
 

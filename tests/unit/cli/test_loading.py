@@ -65,7 +65,7 @@ def test_ps_loads_no_specification_of_workloads(tmp_path):
 def test_a_coordinator_that_is_alone_loads_nothing_for_several():
     found = loaded("import swarmlet.coordinator.process")
     several = ("swarmlet.coordinator.peers", "swarmlet.coordinator.store.replicated_writer")
-    assert "swarmlet.transfer" not in found
+    assert not found & {"swarmlet.transfer", "yaml"}
     assert not {name for name in found if name.startswith(several)}
 
 

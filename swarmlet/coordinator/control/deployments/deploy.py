@@ -80,7 +80,7 @@ from swarmlet.coordinator.store.results import LostRaceError
 from swarmlet.coordinator.store.work_commands import Deploy, Steer
 from swarmlet.coordinator.transfers.destinations import refuse_uncopied_schedules
 from swarmlet.errors import Code, SwarmletError, error, invalid_request
-from swarmlet.manifests.deploy_file.backups import disagreements
+from swarmlet.manifests.backup_conflicts import list_backup_conflicts
 from swarmlet.manifests.shared_volumes import sharing_faults
 from swarmlet.manifests.validation import workload_spec
 from swarmlet.model import cron
@@ -552,7 +552,7 @@ def _specs(request: DeployRequest, ids: list[str], *, is_new: bool = False) -> l
     if not faults:
         sharing = sharing_faults(specs, request.app, are_stored=not is_new)
         faults = [f"{fault.workload}: {fault.detail}" for fault in sharing]
-        faults += [f"{name}: {detail}" for name, _, detail in disagreements(specs) if request.app]
+        faults += [f"{name}: {detail}" for name, _, detail in list_backup_conflicts(specs) if request.app]
     if faults:
         raise invalid_request("; ".join(dict.fromkeys(faults)), "fix that and deploy again")
     return specs

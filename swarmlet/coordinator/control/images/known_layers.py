@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import time
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from swarmlet.coordinator.content_store import Content
 from swarmlet.coordinator.control.context import Context
+from swarmlet.coordinator.image_supply.stored_images import read_text
 from swarmlet.coordinator.store import queries
 from swarmlet.model import oci
 from swarmlet.model.records import ImageRecord
@@ -64,14 +64,9 @@ def _list_claims(
 
 
 def _pair_layers(content: Content, digest: str) -> Iterator[tuple[str, oci.Part]]:
-    manifest = oci.read_manifest(_read(content, digest))
+    manifest = oci.read_manifest(read_text(content, digest))
     for entry in manifest.manifests:
         yield from _pair_layers(content, entry.sha256)
     if manifest.config is not None:
-        plain = oci.read_plain_digests(_read(content, manifest.config.sha256))
+        plain = oci.read_plain_digests(read_text(content, manifest.config.sha256))
         yield from zip(plain, manifest.layers, strict=False)
-
-
-def _read(content: Content, digest: str) -> bytes:
-    with os.fdopen(content.open(digest, 0), "rb") as file:
-        return file.read(oci.MOST_BYTES)

@@ -10,7 +10,7 @@ from typing import Any
 from unittest import mock
 
 from swarmlet.coordinator.control.images import known_layers
-from swarmlet.coordinator.layer_checks import LayerChecks
+from swarmlet.coordinator.image_supply.layer_checks import LayerChecks
 from swarmlet.model.people import Granted
 from tests.unit.client.docker.test_image_export import described, digest
 from tests.unit.coordinator.control.access.test_scopes import Lab, lab
