@@ -98,7 +98,12 @@ OpenTuple: TypeAlias = tuple[int, int, int, int, int]
 class KnownFiles:
     """The digests of small files that walks have read. For one thread at a time."""
 
-    def __new__(cls) -> Self: ...
+    def __new__(cls, packed: bytes) -> Self:
+        """Begin with the files that :meth:`pack` has described."""
+
+    def pack(self) -> bytes:
+        """Return all files, for a walk in another process."""
+
     def keep(self, digests: bytes) -> None:
         """Forget each file whose digest is not among some that are sorted and joined."""
 

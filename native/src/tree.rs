@@ -21,14 +21,17 @@ const PERMISSIONS: u32 = 0o7777;
 
 /// The digests of small files that walks have read.
 #[pyclass(module = "swarmlet._native")]
-#[derive(Default)]
 struct KnownFiles(Known);
 
 #[pymethods]
 impl KnownFiles {
     #[new]
-    fn new() -> Self {
-        Self::default()
+    fn new(packed: &[u8]) -> Self {
+        Self(Known::unpack(packed))
+    }
+
+    fn pack(&self) -> Vec<u8> {
+        self.0.pack()
     }
 
     fn keep(&mut self, py: Python<'_>, digests: &[u8]) {

@@ -14,6 +14,7 @@ from typing import IO, Final
 import msgspec
 
 from swarmlet.model.folder_listing import Found, Listed
+from swarmlet.transfer.known_files import Known, PackedKnown, Stamp
 from swarmlet.transfer.listing_changes import Stale
 from swarmlet.transfer.messages import LENGTH, MOST_BYTES, Chunk, Entry, EntryKind, Message, packed
 from swarmlet.transfer.tree_editor import examine, exchange
@@ -29,6 +30,13 @@ class Read(Message, frozen=True, tag="read"):
     in_use: bool = False
     covered: tuple[bytes, ...] = ()
     name: bytes = b""
+    known: PackedKnown | None = None
+
+
+class Stamped(Message, frozen=True, tag="stamped"):
+    """Follows the entry of a large file that has a stamp."""
+
+    stamp: Stamp
 
 
 class FindChange(Message, frozen=True, tag="find-change"):
@@ -100,9 +108,10 @@ class Overlain(Message, frozen=True, tag="overlain"):
 
 
 class End(Message, frozen=True, tag="end"):
-    """Follows the last entry; it also answers :class:`Write`, with what was not kept."""
+    """Follows the last entry, with the small files that are known now; or answers :class:`Write`."""
 
     losses: tuple[str, ...] = ()
+    known: bytes = b""
 
 
 class Raised(Message, frozen=True, tag="raised"):
@@ -123,7 +132,7 @@ class Raised(Message, frozen=True, tag="raised"):
 
 _EXCEPTIONS: Final = {kind.__name__: kind for kind in (ChangedError, OwnerError, RecursionError)}
 _Request = Read | FindChange | Write | Examine | Exchange | Merge | Overlay
-_Any = _Request | Changed | Examined | Merged | Overlain | Entry | Chunk | End | Raised
+_Any = _Request | Changed | Examined | Merged | Overlain | Entry | Stamped | Chunk | End | Raised
 _DECODER: Final = msgspec.msgpack.Decoder(_Any)
 
 
@@ -141,16 +150,18 @@ def receive(read: Callable[[int], bytes]) -> _Any:
     return message
 
 
-def send_items(write: Callable[[bytes], object], items: Iterable[Item]) -> None:
+def send_items(write: Callable[[bytes], object], items: Iterable[Item], known: Known | None = None) -> None:
     """Send entries, each before its chunks, and the end."""
     for item in items:
         write(packed(item.entry))
+        if item.stamp:
+            write(packed(Stamped(item.stamp)))
         for data in item.content() if item.content else ():
             write(packed(Chunk(data)))
-    write(packed(End()))
+    write(packed(End(known=known.small.pack() if known else b"")))
 
 
-def received_items(read: Callable[[int], bytes]) -> Iterator[Item]:
+def received_items(read: Callable[[int], bytes], known: Known | None = None) -> Iterator[Item]:
     """Yield what :func:`send_items` sent, and raise what the sender raised."""
     message = receive(read)
 
@@ -163,12 +174,16 @@ def received_items(read: Callable[[int], bytes]) -> Iterator[Item]:
             raise message.exception()
 
     while isinstance(message, Entry):
-        entry, message = message, receive(read)
-        yield Item(entry, content if entry.kind is EntryKind.FILE else None)
+        entry, stamp, message = message, None, receive(read)
+        if isinstance(message, Stamped):
+            stamp, message = message.stamp, receive(read)
+        yield Item(entry, content if entry.kind is EntryKind.FILE else None, stamp)
         for _ in content():
             pass
     if isinstance(message, Raised):
         raise message.exception()
+    if known and isinstance(message, End):
+        known.replace_small(message.known)
 
 
 def _chunks(read: Callable[[int], bytes]) -> Iterator[bytes]:
@@ -190,7 +205,8 @@ def _answer(request: _Any, source: IO[bytes], sink: IO[bytes]) -> None:
         case Read(path, in_use, _, name) if name:
             send_items(sink.write, file_items(path, name, in_use=in_use))
         case Read(path, in_use, covered):
-            send_items(sink.write, directory_items(path, in_use=in_use, covered=covered))
+            known = Known(request.known) if request.known else None
+            send_items(sink.write, directory_items(path, in_use=in_use, covered=covered, known=known), known)
         case FindChange(path):
             sink.write(packed(Changed(_find_change_ns(path) // 1_000_000)))
         case Write(path, stale):

@@ -38,6 +38,7 @@ from swarmlet.transfer.copier_main import (
     received_items,
     send_items,
 )
+from swarmlet.transfer.known_files import Known
 from swarmlet.transfer.listing_changes import Stale
 from swarmlet.transfer.messages import CHUNK, Chunk, packed
 from swarmlet.transfer.tree_merge import Overlaid
@@ -80,19 +81,26 @@ class Copier:
         self._last_words = b""
         self._unread: Iterator[Item] = iter(())
 
-    def items(
-        self, mount: int, *, in_use: bool, below: str = "", covered: Iterable[bytes] = (), name: bytes = b""
+    def items(  # noqa: PLR0913 - the options of two readers
+        self,
+        mount: int,
+        *,
+        in_use: bool,
+        below: str = "",
+        covered: Iterable[bytes] = (),
+        name: bytes = b"",
+        known: Known | None = None,
     ) -> Iterator[Item]:
         """Yield the entries of a mount, or of the path ``below`` it, until the next call.
 
-        ``in_use`` and ``covered`` are as in ``directory_items``. With a ``name`` the mount is a single file.
+        With a ``name`` the mount is a single file. The other options are those of ``directory_items``.
         """
         path = f"{_MOUNTS}/{mount}/{below}".rstrip("/")
         with contextlib.suppress(ChangedError, OSError):
             for _ in self._unread:
                 pass
-        self._send(packed(Read(path, in_use, tuple(covered), name)))
-        self._unread = received_items(self._read)
+        self._send(packed(Read(path, in_use, tuple(covered), name, known.pack() if known else None)))
+        self._unread = received_items(self._read, known)
         for item in self._unread:  # noqa: UP028 - that would close it with this iterator
             yield item
 

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.digest_set import DigestSet
+from swarmlet.transfer.known_files import Known
 from swarmlet.transfer.messages import (
     CHUNK,
     SMALL,
@@ -23,10 +24,9 @@ from swarmlet.transfer.messages import (
     label_of,
     pack_into,
     packed,
-    split,
 )
 from swarmlet.transfer.spool import Spool
-from swarmlet.transfer.tree_reader import Item, Stamp
+from swarmlet.transfer.tree_reader import Item
 
 #: Small messages are sent together, after so many files or so many bytes of content.
 _GATHERED_FILES, _GATHERED_BYTES = 256, 128 * 1024
@@ -39,17 +39,17 @@ class Sender:
         self,
         channel: Channel,
         source: str,
-        known: dict[Stamp, bytes] | None = None,
+        known: Known | None = None,
         on_read: Callable[[int], None] = lambda _: None,
     ) -> None:
         """Send as ``source``.
 
-        ``known`` has the chunks of files that were read before, and gets more. ``on_read`` is called with the
-        bytes that were read so far.
+        ``known`` gets the large files that are read, and loses those that the receiver lacks. ``on_read`` is
+        called with the bytes that were read so far.
         """
         self._channel = channel
         self._source = source
-        self._known = {} if known is None else known
+        self._known = known
         self._write: Callable[[bytes | bytearray], object] = channel.send
         self._have = DigestSet()
         self._last, self._buffer = b"", bytearray()
@@ -64,16 +64,16 @@ class Sender:
         self.read = 0
         self._on_read = on_read
 
-    def begin_pass(self, size: int, content: int | None = None) -> bytes:
+    def begin_pass(self, size: int, content: int | None = None) -> None:
         """Ask the receiver what it has, and whether it has room for ``size`` bytes.
 
-        ``content`` is about the bytes in the files, if that is known and may be less. Returns the digests of
-        the receiver's chunks, sorted and joined.
+        ``content`` is about the bytes in the files, if that is known and may be less.
         """
         self._channel.send(packed(Offer(self._source, size, content)))
         digests = self._channel.expect(Have).digests
         self._have, self.sent = DigestSet(digests), 0
-        return digests
+        if self._known:
+            self._known.keep(digests)
 
     def send_ahead(self, items: Iterable[Item]) -> None:
         """Send the content of a tree that may still change."""
@@ -118,23 +118,19 @@ class Sender:
                 for data in item.content():
                     self._send_chunk(data, entry.chunks)
             else:
-                stamp = (
-                    item.stamp if entry.size >= SMALL else None
-                )  # remembering would cost more than it saves
-                entry = replace(entry, chunks=self._send_content(item.content, stamp))
+                entry = replace(entry, chunks=self._send_content(item.content()))
+                if self._known and item.stamp:
+                    self._known.large[item.stamp] = entry.chunks
             if lists:
                 self._gathered.append(packed(entry))
             if entry.size >= SMALL or entry.attributes or not count % _GATHERED_FILES:
                 self._send_gathered()
         self._send_gathered()
 
-    def _send_content(self, content: Callable[[], Iterator[bytes]], stamp: Stamp | None) -> bytes:
+    def _send_content(self, content: Iterator[bytes]) -> bytes:
         """Send the chunks of a file that the receiver lacks; return the digests of all."""
-        known = None if stamp is None else self._known.get(stamp)
-        if known is not None and all(map(self._have.has, split(known))):
-            return known
         digests = []
-        for data in content():
+        for data in content:
             # Receivers know zeros by their digest.
             if self._first_place is None or (len(data) == CHUNK and _is_zeros(data)):
                 digest = digest_of(data)
@@ -142,10 +138,7 @@ class Sender:
                 digest = label_of(self._first_place + self.read, data)
             self._send_chunk(data, digest)
             digests.append(digest)
-        joined = b"".join(digests)
-        if stamp is not None:
-            self._known[stamp] = joined
-        return joined
+        return b"".join(digests)
 
     def _send_chunk(self, data: bytes, digest: bytes) -> None:
         length = len(data)

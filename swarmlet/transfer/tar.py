@@ -62,7 +62,7 @@ class DamagedError(Exception):
     """The bytes are no member of an archive."""
 
 
-class Member(msgspec.Struct, frozen=True):
+class Member(msgspec.Struct, frozen=True, gc=False):
     """An entry with its whole path, and the offsets of its header, its content and the next member.
 
     ``data`` is all of a small content, if it was read with the header.
@@ -137,13 +137,14 @@ def make_header(entry: Entry, root: bytes) -> bytes:
     if size >= _LONG or uid >= _SHORT or gid >= _SHORT:
         size = _number(size, _LONG, b"size", records)
         uid, gid = _number(uid, _SHORT, b"uid", records), _number(gid, _SHORT, b"gid", records)
-    if not 0 <= mtime < _LONG:
-        records[b"mtime"] = b"%s%d.%09d" % (b"-" * (mtime < 0), *divmod(abs(entry.mtime_ns), 10**9))
-        mtime = min(max(0, mtime), _LONG - 1)
-    elif entry.nanoseconds:
-        records[b"mtime"] = b"%d.%09d" % (mtime, entry.nanoseconds)
+    if entry.nanoseconds and not records and 10**9 <= mtime < _LONG:
+        extended = _ONLY_TIME_FORM % (mtime, entry.nanoseconds)
+    else:
+        if entry.nanoseconds or not 0 <= mtime < _LONG:
+            records[b"mtime"] = b"%s%d.%09d" % (b"-" * (mtime < 0), *divmod(abs(entry.mtime_ns), 10**9))
+        extended, mtime = _extended(records, path), min(max(0, mtime), _LONG - 1)
     name += b"/" if entry.kind is _DIRECTORY else b""
-    return _extended(records, path) + _make_block(name, entry.mode, uid, gid, size, mtime, tail) + ranges
+    return extended + _make_block(name, entry.mode, uid, gid, size, mtime, tail) + ranges
 
 
 def _describe_kind(entry: Entry, root: bytes, records: dict[bytes, bytes]) -> bytes:
@@ -172,6 +173,12 @@ def _make_block(name: bytes, mode: int, uid: int, gid: int, size: int, mtime: in
 @lru_cache(16)
 def _make_extended_block(size: int) -> bytes:
     return _make_block(b"././@PaxHeader", 0o644, 0, 0, size, 0, _make_tail(_EXTENDED))
+
+
+_ONLY_TIME_FORM: Final = b"%s30 mtime=%%d.%%09d\n%s" % (
+    _make_extended_block(_ONLY_TIME_BYTES),
+    bytes(BLOCK - _ONLY_TIME_BYTES),
+)
 
 
 def _to_ascii(text: bytes) -> bytes:

@@ -10,7 +10,7 @@ import errno
 import os
 import stat
 import time
-from collections.abc import Callable, Collection, Generator, Iterator
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -18,7 +18,8 @@ import msgspec
 from msgspec.structs import replace
 
 from swarmlet.transfer.holes import Range, chunk_ranges, holes_between
-from swarmlet.transfer.messages import SMALL, Entry, EntryKind
+from swarmlet.transfer.known_files import Known, Stamp
+from swarmlet.transfer.messages import SMALL, Entry, EntryKind, digest_of
 
 if TYPE_CHECKING:
     from swarmlet._native import FoundTuple, KnownFiles, OpenTuple, TreeWalk
@@ -37,19 +38,16 @@ _OF_THE_MACHINE: Final = (
     b"trusted.SGI_ACL_", b"system.nfs4_", b"user.swarmlet.",
 )  # fmt: skip
 
-#: Device, inode, size, times and holes of a file: while they stay, so do its chunks.
-Stamp = tuple[int, ...]
-
 
 class ChangedError(Exception):
     """A file changed while it was read; the text is its path in the tree."""
 
 
-class Item(msgspec.Struct, frozen=True):
+class Item(msgspec.Struct, frozen=True, gc=False):
     """An entry; ``content`` yields its chunks, until the next item is taken.
 
-    The entry names no chunks, except that of a small file whose reader has hashed it already. Such a file has
-    no ``content`` if it is among the known files of the reader.
+    The entry names its chunks if the reader has hashed the file already, or knows it. A known file needs no
+    ``content``. ``stamp`` is set for a large file that a later pass may take for known.
     """
 
     entry: Entry
@@ -58,7 +56,7 @@ class Item(msgspec.Struct, frozen=True):
 
 
 def directory_items(
-    path: str, *, in_use: bool = False, covered: Collection[bytes] = (), known: KnownFiles | None = None
+    path: str, *, in_use: bool = False, covered: Collection[bytes] = (), known: Known | None = None
 ) -> Iterator[Item]:
     """Yield the entries of a directory. No link in it is followed, whatever its owner does meanwhile.
 
@@ -66,7 +64,7 @@ def directory_items(
         path: The directory.
         in_use: Whether files may change meanwhile; they then come as they are found, or not at all.
         covered: Directories in it whose content is left out.
-        known: Small files whose content is not needed unless they have changed; it gets those that are read.
+        known: Files that are read only if they have changed; it gets the small ones that are read.
 
     Raises:
         ChangedError: A file changed, unless ``in_use``.
@@ -85,7 +83,7 @@ def file_items(path: str, name: bytes, *, in_use: bool = False) -> Iterator[Item
 
 
 def _walk_items(
-    root: bytes, file: bytes | None, covered: Collection[bytes], known: KnownFiles | None, *, in_use: bool
+    root: bytes, file: bytes | None, covered: Collection[bytes], known: Known | None, *, in_use: bool
 ) -> Iterator[Item]:
     from swarmlet._native import NativeError, TreeWalk  # noqa: PLC0415 - clients on all systems need Item
 
@@ -93,7 +91,7 @@ def _walk_items(
     walk = TreeWalk(
         root, file, in_use=in_use, covered=[*covered], skipped=_OF_THE_MACHINE, small=SMALL, settled=settled
     )
-    pages = _read_pages(walk, known)
+    pages, large = _read_pages(walk, known.small if known else None), known.large if known else {}
     try:
         for page in pages:
             for path, bits, mode, uid, gid, mtime, link, size, digest, rest, attributes, content in page:
@@ -104,7 +102,7 @@ def _walk_items(
                 elif isinstance(content, bytes):
                     yield Item(entry, ((content,) if content else ()).__iter__)
                 elif isinstance(content, tuple):
-                    yield _describe_open_file(walk, entry, content, settled)
+                    yield _describe_open_file(walk, entry, content, settled, large)
                 else:
                     yield Item(replace(entry, device=content))
     except NativeError as changed:
@@ -127,15 +125,21 @@ def _read_pages(walk: TreeWalk, known: KnownFiles | None) -> Generator[list[Foun
             page = following.result() if following else walk.read_page(known)
 
 
-def _describe_open_file(walk: TreeWalk, found: Entry, facts: OpenTuple, settled: int) -> Item:
+def _describe_open_file(
+    walk: TreeWalk, found: Entry, facts: OpenTuple, settled: int, known: Mapping[Stamp, bytes]
+) -> Item:
     """Return the item for a file that is large, or may have holes."""
     file, device, inode, changed_s, changed_ns = facts
     try:
         entry = replace(found, holes=holes_between(_data_ranges(file, found.size), found.size))
     except ValueError as fault:
         raise OSError(errno.EFBIG, str(fault), os.fsdecode(found.path)) from None
-    stamp = device, inode, entry.size, entry.mtime_ns, changed_s, changed_ns, hash(entry.holes)
-    return Item(entry, partial(_read_chunks, walk, file, entry), stamp if changed_s < settled else None)
+    content = partial(_read_chunks, walk, file, entry)
+    if changed_s >= settled or entry.size < SMALL:  # remembering a small one would cost more than it saves
+        return Item(entry, content)
+    numbers = device, inode, entry.size, entry.mtime_ns, changed_s, changed_ns
+    stamp = digest_of(b"%a%s" % (numbers, entry.holes))
+    return Item(replace(entry, chunks=known[stamp])) if stamp in known else Item(entry, content, stamp)
 
 
 def _read_chunks(walk: TreeWalk, file: int, entry: Entry) -> Iterator[bytes]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from swarmlet._native import KnownFiles
+from swarmlet.transfer.known_files import Known
 from swarmlet.transfer.messages import CHUNK, Entry, EntryKind
 from swarmlet.transfer.tree_reader import Item
 from swarmlet.workloads.containers.storage.volume_copies import Pass
@@ -14,7 +14,7 @@ _NAME: Final = b".swarmlet-deployed"
 _MOST_BYTES: Final = 64_000_000
 
 
-def with_note(read: Pass, note: bytes, *, in_use: bool, known: KnownFiles | None = None) -> Iterator[Item]:
+def with_note(read: Pass, note: bytes, *, in_use: bool, known: Known | None = None) -> Iterator[Item]:
     """Yield the entries of a volume and its note, unless a program has taken the note's name."""
     for item in read(in_use=in_use, known=known):
         note = b"" if item.entry.path == _NAME else note

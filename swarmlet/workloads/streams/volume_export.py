@@ -15,7 +15,6 @@ from functools import partial
 from itertools import accumulate
 from typing import Final, NamedTuple
 
-from swarmlet._native import KnownFiles
 from swarmlet.errors import Code, error
 from swarmlet.link.stream_targets import ExportTarget, Owner, Passes
 from swarmlet.model.sizes import amount
@@ -24,11 +23,12 @@ from swarmlet.model.text import printable, program_name
 from swarmlet.model.volumes import Key, refuse_unnamed_folder
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.holes import data_size
+from swarmlet.transfer.known_files import Known
 from swarmlet.transfer.messages import Tree
 from swarmlet.transfer.sender import Sender
 from swarmlet.transfer.staging import unwritable
 from swarmlet.transfer.threads import in_thread
-from swarmlet.transfer.tree_reader import ChangedError, Stamp, directory_items
+from swarmlet.transfer.tree_reader import ChangedError, directory_items
 from swarmlet.workloads.containers.storage.volume_copies import Pass, VolumeCopies
 from swarmlet.workloads.driver_protocol import Replicas, Run
 from swarmlet.workloads.exit_reasons import describe
@@ -80,8 +80,8 @@ class Exporter:
         self._replicas = replicas
         self._folder = folder
         self._turns: defaultdict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
-        #: The chunks of the large and the small files that an export sent ahead, for its last pass.
-        self._ahead: dict[tuple[str, ...], tuple[dict[Stamp, bytes], KnownFiles]] = {}
+        #: The files that an export sent ahead, for its last pass.
+        self._ahead: dict[tuple[str, ...], Known] = {}
 
     async def export(self, target: ExportTarget, channel: Channel) -> None:
         """Send the volumes that ``target`` names.
@@ -93,16 +93,16 @@ class Exporter:
         async with contextlib.AsyncExitStack() as readers:
             for workload in workloads:
                 await readers.enter_async_context(self._turn(workload))
-            large, small = self._ahead.pop(workloads, ({}, KnownFiles()))
+            known = self._ahead.pop(workloads, None) or Known()
             if target.passes in {Passes.DRAFT, Passes.AHEAD}:
-                self._ahead[workloads] = large, small
+                self._ahead[workloads] = known
             if target.passes is not Passes.LAST:
                 await self._volumes.measure(_MEASURE_S)
             volumes = await readers.enter_async_context(self._readers(target.owners))
             volumes += await readers.enter_async_context(self._folder_readers(target.owners))
             content = await self._measure_content(volumes) if target.passes is Passes.ALL else None
-            sender = Sender(channel, target.source, large)
-            export = _Export(sender, channel, volumes, small, (self._size(volumes), content))
+            sender = Sender(channel, target.source, known)
+            export = _Export(sender, channel, volumes, known, (self._size(volumes), content))
             await export.begin_pass()  # a receiver without room refuses before anything runs
             await self._run_commands(target.commands)
             if target.passes is Passes.AHEAD or (target.passes is Passes.ALL and self._users(volumes)):
@@ -270,7 +270,7 @@ class _Export:
         sender: Sender,
         channel: Channel,
         volumes: Sequence[_Volume],
-        known: KnownFiles,
+        known: Known,
         sizes: tuple[int, int | None],
     ) -> None:
         """Send ``volumes``; ``sizes`` are their bytes on the disk, and those in their files."""
@@ -284,8 +284,7 @@ class _Export:
         await in_thread(work, self._channel.abort)
 
     async def begin_pass(self) -> None:
-        # A known file is not read, so only those stay known whose chunk the receiver has.
-        await self.do(lambda: self._known.keep(self.sender.begin_pass(*self._sizes)))
+        await self.do(partial(self.sender.begin_pass, *self._sizes))
 
     async def send_ahead(self) -> None:
         """Send the content, and again what changed meanwhile, while that gets less."""

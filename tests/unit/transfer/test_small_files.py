@@ -14,10 +14,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from swarmlet._native import KnownFiles
 from swarmlet.transfer import archive, tree_reader
 from swarmlet.transfer.channel import Channel
 from swarmlet.transfer.digest_set import DigestSet
+from swarmlet.transfer.known_files import Known
 from swarmlet.transfer.messages import DIGEST, SMALL, Entry, EntryKind, digest_of
 from swarmlet.transfer.receiver import receive
 from swarmlet.transfer.sender import Sender
@@ -73,7 +73,7 @@ def test_a_known_file_is_read_again_only_if_it_changed_or_the_receiver_lacks_it(
     for name in ("changed", "lacking", "marked", "same"):
         (tmp_path / name).write_text(name)
     os.setxattr(tmp_path / "marked", "user.mark", b"1")
-    known = KnownFiles()
+    known = Known()
 
     def list_read() -> list[bytes]:
         items = [*directory_items(str(tmp_path), known=known)]

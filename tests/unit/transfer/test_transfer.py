@@ -21,8 +21,9 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from swarmlet.errors import SwarmletError
-from swarmlet.transfer import archive, archive_checksum, tree_reader
+from swarmlet.transfer import archive, archive_checksum, copier_main, tree_reader
 from swarmlet.transfer.channel import Channel, read_message
+from swarmlet.transfer.known_files import Known
 from swarmlet.transfer.listing import trees_of
 from swarmlet.transfer.messages import CHUNK, Chunk, Entry, EntryKind, Tree, digest_of, packed
 from swarmlet.transfer.receiver import receive
@@ -36,7 +37,7 @@ from tests.trees import CAPABILITY, access_list, described
 TREE = Tree("volumes/db/0/data")
 
 
-def transfer(path: Path, send: Callable[[Sender], None], *, size: int = 0, known: dict | None = None) -> int:
+def transfer(path: Path, send: Callable[[Sender], None], *, size: int = 0, known: Known | None = None) -> int:
     """Let ``send`` use a sender whose receiver stores in ``path``; return the bytes of content sent."""
     near, far = socket.socketpair()
 
@@ -183,19 +184,33 @@ def test_an_interrupted_transfer_goes_on_and_is_not_taken_for_whole(volume: Path
     assert described(tmp_path / "copy") == described(volume)
 
 
-def test_a_later_pass_reads_only_files_that_changed(volume: Path, tmp_path: Path, monkeypatch) -> None:
+def read_by_copier(path: str, known: Known) -> Iterable[Item]:
+    answer = io.BytesIO()
+    copier_main.serve(io.BytesIO(packed(copier_main.Read(path, known=known.pack()))), answer)
+    return copier_main.received_items(io.BytesIO(answer.getvalue()).read, known)
+
+
+@pytest.mark.parametrize("read_items", [directory_items, read_by_copier])
+def test_a_later_pass_reads_only_files_that_changed(
+    volume: Path, tmp_path: Path, monkeypatch, read_items
+) -> None:
     monkeypatch.setattr(tree_reader, "_SETTLED_S", -60)
-    known, read = {}, []
+    known, read = Known(), []
 
     def one_pass(sender: Sender) -> None:
-        sender.send_tree(TREE, directory_items(str(volume)))
+        sender.send_tree(TREE, read_items(str(volume), known=known))
         read.append(sender.read)
 
     transfer(tmp_path / "staged", one_pass, known=known)
     transfer(tmp_path / "staged", one_pass, known=known)
-    assert read[-1] == len("deep" + "kept")
+    assert read[-1] <= len("kept")  # a small file with attributes is not remembered
     (volume / "holes").write_bytes(b"x" * CHUNK)
     assert transfer(tmp_path / "staged", one_pass, known=known) == CHUNK
+    unpack(tmp_path / "staged", tmp_path / "copy")
+    assert described(tmp_path / "copy") == described(volume)
+    transfer(tmp_path / "elsewhere", one_pass, known=known)
+    unpack(tmp_path / "elsewhere", tmp_path / "other")
+    assert described(tmp_path / "other") == described(volume)
 
 
 def test_a_chunk_that_the_disk_damaged_is_sent_again(volume: Path, tmp_path: Path) -> None:

@@ -25,6 +25,24 @@ pub(super) fn hash(data: &[u8]) -> Digest {
 pub struct Known(BTreeMap<u128, Digest>);
 
 impl Known {
+    /// Returns the files that [`Self::pack`] has described, for a walk in another process.
+    pub fn unpack(packed: &[u8]) -> Self {
+        let mut known = Self::default();
+        for [stamp, digest] in packed.as_chunks().0.as_chunks().0 {
+            known.0.insert(u128::from_le_bytes(*stamp), *digest);
+        }
+        known
+    }
+
+    /// Returns the stamp and the digest of each file, joined.
+    pub fn pack(&self) -> Vec<u8> {
+        let pairs = self
+            .0
+            .iter()
+            .map(|(stamp, digest)| [stamp.to_le_bytes(), *digest]);
+        pairs.collect::<Vec<_>>().into_flattened().into_flattened()
+    }
+
     /// Forgets each file whose digest is not among some that are sorted and joined.
     pub fn keep(&mut self, digests: &[u8]) {
         let (digests, _) = digests.as_chunks();

@@ -10,7 +10,6 @@ from functools import partial
 from typing import Any, NamedTuple, Protocol
 from urllib.parse import quote
 
-from swarmlet._native import KnownFiles
 from swarmlet.config.load import in_container
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_targets import CopiedFolder
@@ -18,6 +17,7 @@ from swarmlet.model.names import few
 from swarmlet.model.volumes import Key
 from swarmlet.transfer.copier_main import Merged
 from swarmlet.transfer.engine_volumes import Copier, Mount, copier, mount_to_read, remove_copier
+from swarmlet.transfer.known_files import Known
 from swarmlet.transfer.listing_changes import Stale
 from swarmlet.transfer.staging import unwritable
 from swarmlet.transfer.threads import in_thread
@@ -33,7 +33,7 @@ from swarmlet.workloads.persistence.eviction import measure_below
 class Pass(Protocol):
     """Reads a volume once."""
 
-    def __call__(self, *, in_use: bool, known: KnownFiles | None = None) -> Iterator[Item]:
+    def __call__(self, *, in_use: bool, known: Known | None = None) -> Iterator[Item]:
         """Yield its entries, as ``directory_items`` does; this blocks."""
         ...
 
@@ -68,7 +68,7 @@ class VolumeCopies:
     async def readers(self, names: Sequence[str]) -> AsyncIterator[dict[str, Pass]]:
         """Yield the way to read each of these volumes that the engine has.
 
-        An agent that is root reads the volume's directory, so a later pass skips unchanged files.
+        An agent that can open the volume's directory reads it without a copier.
         """
         facts = await self._engine.connect()
         passes: dict[str, Pass] = {}
@@ -84,9 +84,7 @@ class VolumeCopies:
         async with contextlib.AsyncExitStack() as running:
             if mounts:
                 reader = await running.enter_async_context(self._copier(mounts, writes=False))
-                passes |= {
-                    name: partial(_read_by_copier, reader, number) for number, name in enumerate(mounts)
-                }
+                passes |= {name: partial(reader.items, number) for number, name in enumerate(mounts)}
             yield passes
 
     async def measure_content(self, name: str) -> int | None:
@@ -102,7 +100,7 @@ class VolumeCopies:
             yield partial(directory_items, await asyncio.to_thread(os.path.realpath, path))
             return
         async with self._copier({self._volumes.name_of(key): Mount("bind", path)}, writes=False) as reader:
-            yield partial(_read_by_copier, reader, 0)
+            yield partial(reader.items, 0)
 
     async def overlay(self, key: Key, path: str, items: Iterable[Item], how: CopiedFolder) -> Overlaid:
         """Write a tree over the host folder that a volume stands for; raise as :meth:`write`."""
@@ -230,16 +228,6 @@ async def running_copier(
         )
     finally:
         await in_thread(running.close)
-
-
-def _read_by_copier(
-    reader: Copier,
-    mount: int,
-    *,
-    in_use: bool,
-    known: KnownFiles | None = None,  # noqa: ARG001 - a copier reads all files
-) -> Iterator[Item]:
-    return reader.items(mount, in_use=in_use)
 
 
 def _copier_name(volume: str) -> str:
