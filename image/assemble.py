@@ -15,7 +15,7 @@ import shutil
 import subprocess
 import sys
 import tomllib
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -55,6 +55,8 @@ FOLDERS = {
 OWNED = ("data",)
 # What people's programs find beside what the agent reaches; its own interpreter does not look there (-S).
 PEOPLE = "usr/lib/python3.13/site-packages"
+# Where the programs' own interpreter finds extension modules, and those that the agent needs: for deltas.
+OWN_MODULES, AGENT_MODULES = "usr/lib/python3.13/lib-dynload", ("_lzma",)
 # They are in the interpreter by other names (_frozen_importlib).
 BOOTSTRAP = ("importlib._bootstrap", "importlib._bootstrap_external")
 # What stands in for modules that the interpreter itself asks for is beside its library.
@@ -179,9 +181,10 @@ def base(layer: Layer, given: Path, library: Mapping[str, bytes], program: str) 
     layer.put("usr/share/licenses.txt", licenses(given))
 
 
-def extend(layer: Layer, folder: str, modules: Path) -> None:
-    """The interpreter's extension modules that are files, where ``folder`` has them found."""
+def extend(layer: Layer, modules: Path, own: Collection[str]) -> None:
+    """The interpreter's extension modules that are files; all but ``own`` are for people's programs alone."""
     for module in sorted(modules.glob("*.so")):
+        folder = OWN_MODULES if module.stem in own else PEOPLE
         if module.is_symlink():
             layer.link(f"{folder}/{module.name}", str(module.readlink()))
         else:
@@ -272,7 +275,7 @@ def main(target: str, given: Path, out: Path) -> None:
 
     compiled = extensions(folders)
     whole_left_out = [name for name in left_out if "." not in name]
-    loadable = [] if target == "agent" else [path.stem for path in (given / "modules").glob("*.so")]
+    loadable = AGENT_MODULES if target == "agent" else [path.stem for path in given.glob("modules/*.so")]
     nothing_lacks(unknown(of(given / "app"), known, [*built_in, *compiled, *loadable, *whole_left_out]))
     library, standins = of(given / "python/library"), of(HERE / "standins")
     if target == "agent":
@@ -288,8 +291,7 @@ def main(target: str, given: Path, out: Path) -> None:
     first.put(f"{PEOPLE}/library.pth", f"../{Path(REST).name}\n".encode())
     first.put("usr/lib/libz.so.1", given / "modules/lib/libz.so.1")
     first.put("etc/ssl/cert.pem", given / "modules/cert.pem")
-    # The coordinator needs these modules itself, and the agent shall not load them.
-    extend(first, PEOPLE if target == "agent" else "usr/lib/python3.13/lib-dynload", given / "modules")
+    extend(first, given / "modules", loadable)
     if target == "agent":
         shell(first, given / "shell")
     shipped = members(((library | parts) - inside) | own, known) | ({} if target == "agent" else sysconfig)

@@ -120,7 +120,7 @@ class Download(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         nodes: Their names.
         size: The bytes for each of them.
         whole: What those would be without deltas.
-        space: About the disk space that the new layers take.
+        space: About the free disk space that each needs for them.
         lacking: The nodes that have less.
     """
 

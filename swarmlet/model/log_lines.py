@@ -8,6 +8,7 @@ replica 0, epoch 1), ``TIME`` Unix milliseconds (0: unknown), ``KIND`` one chara
 from __future__ import annotations
 
 import re
+from collections import deque
 from collections.abc import Collection, Iterable, Iterator
 from enum import StrEnum
 from heapq import heappop, heappush
@@ -159,6 +160,30 @@ class Joiner:
     def end(self) -> Iterator[Line]:
         """Yield all lines that are left."""
         return iter(self.rest())
+
+
+class LastLines:
+    """Keeps the last lines of one replica, each with all its parts."""
+
+    def __init__(self, most: int | None) -> None:
+        self._ended = deque[list[Line]](maxlen=most)
+        self._unfinished: dict[tuple[str, LineKind], list[Line]] = {}
+
+    def add(self, line: Line) -> None:
+        """Add the next line or part; a remark ends the unfinished lines before it."""
+        if line.kind in PARTS:
+            self._unfinished.setdefault((line.tag, line.kind), []).append(line)
+        elif line.kind in _PART_OF:
+            self._ended.append([*self._unfinished.pop((line.tag, _PART_OF[line.kind]), ()), line])
+        else:
+            for key in [key for key in self._unfinished if key[0] == line.tag and line.kind is LineKind.NOTE]:
+                self._ended.append(self._unfinished.pop(key))
+            self._ended.append([line])
+
+    def end(self) -> list[Line]:
+        """Return the kept lines and their parts; those that never ended count as the newest."""
+        self._ended.extend(self._unfinished.values())
+        return [part for parts in self._ended for part in parts]
 
 
 class OrderedJoiner(Joiner):

@@ -97,6 +97,26 @@ def test_extensions_are_found_by_the_names_that_wheels_for_musl_give_them(platfo
     assert rootfs.python(platform, program).split() == [suffix, suffix]
 
 
+#: Imports every module of the product, as the agent's own interpreter would, and prints those that fail.
+IMPORTING = """
+import importlib, sys, zipfile
+sys.path[:0] = ["/usr/lib/swarmlet/app.zip", "/usr/lib/swarmlet/packages.zip"]
+for path in zipfile.ZipFile(sys.path[0]).namelist():
+    if path.startswith("swarmlet/") and path.endswith(".pyc"):
+        try:
+            importlib.import_module(path[:-4].removesuffix("/__init__").replace("/", "."))
+        except ImportError as lack:
+            print(path, lack)
+"""
+
+
+def test_the_agent_can_import_all_its_modules_without_those_of_people() -> None:
+    start = f"import os, sys; os.execv(sys.executable, [sys.executable, '-ISOO', '-c', {IMPORTING!r}])"
+    if reason := absent(NATIVE):
+        pytest.skip(reason)
+    assert rootfs.python(NATIVE, start) == ""
+
+
 def test_a_table_is_made_and_asked(platform: str) -> None:
     assert rootfs.python(platform, TABLE) == "[('a', 4.5), ('b', 2.0)]\n(2,)\n"
 

@@ -151,7 +151,7 @@ def _tell_price(line: FetchLine, reporter: Reporter) -> None:
     for image, why in line.unpriced.items():
         reporter.say(f"each node pulls {image} from its registry, without deltas: {why}")
     for download in (one for one in line.downloads if one.lacking):
-        needed = amount(download.size + download.space)
+        needed = amount(download.space)
         text = f"the new images need about {needed} of disk space, more than is free on "
         text += few(download.lacking, 10)
         reporter.warn(Harmless.FAILS_OPENLY.note(text))

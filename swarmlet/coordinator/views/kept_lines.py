@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections import defaultdict, deque
+from collections import defaultdict
 from collections.abc import AsyncGenerator, Callable, Collection, Iterator
 from typing import NamedTuple
 
@@ -11,7 +11,7 @@ from swarmlet.coordinator.log_collector import LogCollector
 from swarmlet.coordinator.log_store import BEGINNING, LogStore, Mark
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.replicas import is_live
-from swarmlet.model.log_lines import Joiner, Line, LineKind, Range, Seen, encode
+from swarmlet.model.log_lines import Joiner, LastLines, Line, LineKind, Range, Seen, encode
 from swarmlet.model.log_tail import Tail, order_replicas, select_last
 from swarmlet.model.membership import ONLINE
 from swarmlet.model.names import few
@@ -68,8 +68,7 @@ async def kept_lines(
     With ``silent``, nodes are asked for lines that are not kept yet, and those that do not answer are added
     to it.
     """
-    tails: defaultdict[int, deque[Line]] = defaultdict(lambda: deque(maxlen=wanted.tail))
-    joiner = Joiner()  # the tail counts lines, not their parts
+    tails, joiner = defaultdict[int, LastLines](lambda: LastLines(wanted.tail)), Joiner()
     order: list[int] = []
     async for lines in _batches(kept, wanted, seen, silent, order):
         batch = []
@@ -80,13 +79,13 @@ async def kept_lines(
                 batch.append(line)
         if wanted.tail is not None:
             for line in joiner.feed(batch):
-                tails[line.replica].append(line)
+                tails[line.replica].add(line)
         elif batch:
             yield b"".join(map(encode, batch))
     for line in joiner.rest():
-        tails[line.replica].append(line)
+        tails[line.replica].add(line)
     if tails:
-        last = (line for replica in dict.fromkeys((*order, *tails)) for line in tails[replica])
+        last = (line for replica in dict.fromkeys((*order, *tails)) for line in tails[replica].end())
         newest = sorted(last, key=lambda line: line.at_ms)
         yield b"".join(map(encode, newest))
 

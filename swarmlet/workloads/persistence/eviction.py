@@ -15,10 +15,9 @@ from typing import NamedTuple, Protocol
 
 from swarmlet import _native
 from swarmlet.errors import Code, error
+from swarmlet.model.disk_space import SPARE
 from swarmlet.workloads.limits import STORAGE_KEY, Limits
 
-#: Bytes that stay free for the journal, and for other programs of the device.
-SPARE = 64 * 1024 * 1024
 #: Seconds for which an unused file is kept: the next version often needs most of them again.
 KEPT_S = 86_400.0
 _PART = ".part"

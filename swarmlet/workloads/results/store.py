@@ -21,11 +21,11 @@ import msgspec
 
 from swarmlet import _native, decoding
 from swarmlet.errors import Code, SwarmletError, error
+from swarmlet.model.disk_space import SPARE
 from swarmlet.model.outputs import keep_s, name_leftovers, place_of
 from swarmlet.model.workload import Assignment
 from swarmlet.workloads.driver_protocol import Run, Settings, is_safe_name
 from swarmlet.workloads.persistence.contents import Contents
-from swarmlet.workloads.persistence.eviction import SPARE
 from swarmlet.workloads.processes.workdirs import WorkDirs
 from swarmlet.workloads.results import process_files
 from swarmlet.workloads.results.tree import Tree, reason_of, sync

@@ -4,17 +4,14 @@ from __future__ import annotations
 
 import shutil
 from pathlib import Path
-from typing import Final
 
 from swarmlet.errors import Code, error
 from swarmlet.model.backup_layout import BEFORE_DEPLOY
+from swarmlet.model.disk_space import SPARE
 from swarmlet.model.fleets import AT_NODE
 from swarmlet.model.sizes import amount
 from swarmlet.transfer import backup_folder
 from swarmlet.transfer.staging import unwritable
-
-#: Bytes that a backup leaves free for the device's own work.
-_SPARE: Final = 200 * 10**6
 
 
 def make_folder(data_dir: str) -> str:
@@ -37,7 +34,7 @@ def refuse_crowded(folder: str, size: int) -> None:
     Raises:
         SwarmletError: ``SWL-576``.
     """
-    if (free := shutil.disk_usage(folder).free) < (needed := 2 * size + _SPARE):
+    if (free := shutil.disk_usage(folder).free) < (needed := 2 * size + SPARE):
         raise error(Code.TRANSFER_FAILED, detail=f"it needs {amount(needed)}, and {amount(free)} are free")
 
 

@@ -146,7 +146,7 @@ def test_a_device_that_lacks_the_space_is_named_before_anything_changes(world: W
     try:
         with connect_device(world) as device:
             name = device.push("web:1", make_image([make_layer({"large": NOISE * 5})], 1))
-            warning = "the new images need about 60 MB of disk space, more than is free on shop"
+            warning = "the new images need about 127 MB of disk space, more than is free on shop"
             eventually(lambda: warning in device.update(name, "--dry-run")[1], "the warning")
     finally:
         subprocess.run(["umount", "--lazy", disk], check=True)

@@ -15,6 +15,7 @@ from swarmlet.coordinator.image_supply.supplier import Answer, Question
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_members
 from swarmlet.model.deployment_view import Download, FetchLine
+from swarmlet.model.disk_space import SPARE, count_delta_space
 from swarmlet.model.oci import count_shared, short_name, untagged
 from swarmlet.model.sizes import amount
 from swarmlet.model.steps import all_images
@@ -27,11 +28,27 @@ _GROWTH: Final = 3
 
 
 class Cost(NamedTuple):
-    """The bytes that a node receives, those without deltas, and the disk space for the new layers."""
+    """The price of some images for one node.
+
+    Attributes:
+        size: The bytes that it receives.
+        whole: Those without deltas.
+        space: The disk space for the new layers.
+        delta_space: The disk space that applying the deltas takes for a moment.
+    """
 
     size: int
     whole: int
     space: int
+    delta_space: int
+
+    def adjust_to(self, free: int) -> Cost:
+        """Return the price with ``free`` bytes of disk space, 0 if unknown; deltas may need more."""
+        return self._replace(size=self.whole, delta_space=0) if 0 < free < self.delta_space else self
+
+    def count_needed(self) -> int:
+        """Return the free disk space without which a node cannot take the images."""
+        return self.size + self.space + SPARE
 
 
 class _Case(NamedTuple):
@@ -44,7 +61,7 @@ class _Case(NamedTuple):
 
 def add_up(answers: Iterable[Answer], held: Iterable[StoredImage]) -> Cost:
     """Return what some offers cost a node that has the images ``held``; each layer comes once. Pure."""
-    stacks, size, whole, space = [image.digests for image in held], 0, 0, 0
+    stacks, size, whole, space, delta_space = [image.digests for image in held], 0, 0, 0, 0
     for offer, image in ((offer, image) for offer, image in answers if image):
         deltas = {delta.layer.digest: delta for delta in offer.deltas}
         shared = max((count_shared(image.digests, stack) for stack in stacks), default=0)
@@ -56,7 +73,11 @@ def add_up(answers: Iterable[Answer], held: Iterable[StoredImage]) -> Cost:
             size += delta.size if delta else layer.size
             whole += layer.size
             space += delta.layer.size if delta else _GROWTH * layer.size
-    return Cost(size, whole, space)
+        if deltas and shared < len(image.layers):
+            old, new = sum(one.size for one in offer.old_layers), sum(one.layer.size for one in offer.deltas)
+            unchanged = _GROWTH * sum(layer.size for layer in image.layers if layer.digest not in deltas)
+            delta_space = max(delta_space, count_delta_space(unchanged + new, old, new))
+    return Cost(size, whole, space, delta_space)
 
 
 def _list_present(cluster: ClusterState, node_uid: str) -> list[WorkloadSpec]:
@@ -127,19 +148,18 @@ class Pricing:
         return ""
 
     async def _list_downloads(self) -> tuple[Download, ...]:
-        by_cost = defaultdict[Cost, list[str]](list)
+        by_cost = defaultdict[Cost, dict[str, int]](dict)
         for case, uids in (await self._sort_nodes()).items():
             if case.needed and (cost := await self._find_cost(case)).size:
-                by_cost[cost] += uids
-        called, downloads = self._services.cluster.called, []
-        for cost, uids in sorted(by_cost.items(), key=lambda item: -len(item[1])):
-            readings = self._services.members.heartbeats(uids).items()
-            lacking = (
-                uid for uid, (_, reading) in readings if 0 < reading.disk_free < cost.size + cost.space
-            )
-            downloads.append(
-                Download(tuple(sorted(map(called, uids))), *cost, tuple(sorted(map(called, lacking))))
-            )
+                readings = self._services.members.heartbeats(uids)
+                for uid in uids:
+                    free = readings[uid][1].disk_free if uid in readings else 0
+                    by_cost[cost.adjust_to(free)][self._services.cluster.called(uid)] = free
+        downloads = []
+        for cost, nodes in sorted(by_cost.items(), key=lambda item: -len(item[1])):
+            needed = cost.count_needed()
+            lacking = sorted(name for name, free in nodes.items() if 0 < free < needed)
+            downloads.append(Download(tuple(sorted(nodes)), cost.size, cost.whole, needed, tuple(lacking)))
         return tuple(downloads)
 
     async def _find_cost(self, case: _Case) -> Cost:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-from collections import deque
 from collections.abc import AsyncGenerator, Collection
 from datetime import UTC, datetime
 from typing import Final
@@ -18,7 +17,7 @@ from swarmlet.coordinator.http.call import Query
 from swarmlet.coordinator.kube.pods import Located
 from swarmlet.coordinator.kube.protocol.status import sentence_of
 from swarmlet.errors import SwarmletError, invalid_request
-from swarmlet.model.log_lines import PARTS, Line, LineKind, Range, Reader, beginning_of
+from swarmlet.model.log_lines import PARTS, LastLines, Line, LineKind, Range, Reader, beginning_of
 
 ENDED_BY_STOP: Final = (
     "the coordinator is stopping or handing over to another leader, and the pod keeps running; run the"
@@ -105,16 +104,17 @@ async def _last_texts(
     context: Context, container: Located, wanted: Range, formatter: Formatter
 ) -> AsyncGenerator[bytes, None]:
     """Yield the ``tail`` of a step's output, and what follows; a node would count the lines of others too."""
-    last, reader, newest_ms = deque[bytes](maxlen=wanted.tail), Reader(), 0
+    last, reader, newest_ms = LastLines(wanted.tail), Reader(), 0
     async with contextlib.aclosing(
         await _lines(context, container, Range(since_ms=wanted.since_ms))
     ) as chunks:
         async for chunk in chunks:
             for line in reader.feed(chunk):
                 newest_ms = max(newest_ms, line.at_ms)
-                last.extend(filter(None, [formatter.text(line)]))
-    if last:
-        yield b"".join(last)
+                if text := formatter.text(line):
+                    last.add(line._replace(text=text))
+    if text := b"".join(line.text for line in last.end()):
+        yield text
     if wanted.follow:
         later = Range(follow=True, since_ms=newest_ms + 1 if newest_ms else wanted.since_ms)
         async with contextlib.aclosing(_texts(context, container, later, formatter)) as texts:

@@ -142,6 +142,9 @@ class Deliveries:
             why, old = str(failure), None
         if why:
             logger.warning("downloading whole layers of an image", extra={"image": parcel.called, "why": why})
+        elif not versions:
+            why = "the engine has no earlier version under its name"
+            logger.info("downloading whole layers of an image", extra={"image": parcel.called, "why": why})
         if not old:
             await self._hand_over(parcel, Offer(), None)
         # The engine has these files now, and a small board has no room for two copies.

@@ -11,6 +11,7 @@ from swarmlet import _native
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_messages import Delta, Layer, Offer
 from swarmlet.model.digest import sha256
+from swarmlet.model.disk_space import count_delta_space
 from swarmlet.model.sizes import amount
 from swarmlet.system.directories import measure_disks
 from swarmlet.workloads.containers.engine import Engine
@@ -72,8 +73,8 @@ class Rebuilder(LayerFiles):
             await self.export(old.identity, digests)
 
     async def _make_room(self, old: LocalImage, copied: int, new: int) -> None:
-        """Refuse work that would fill a disk; an export takes up to 1.5 times the size of an image."""
-        needed = copied + max(old.size * 3 // 2, 2 * new)
+        """Refuse work that would fill a disk."""
+        needed = count_delta_space(old.size, copied, new)
         folders = (str(self._directory), *(await self._engine.connect()).folders)
         free = min((disk.free for disk in await asyncio.to_thread(measure_disks, folders)), default=needed)
         if free < needed:

@@ -17,6 +17,7 @@ from swarmlet.coordinator.image_supply import registry_client, supplier
 from swarmlet.coordinator.image_supply.stored_images import choose_entry, read_image
 from swarmlet.coordinator.image_supply.supplier import Question, Supplier
 from swarmlet.link import deltas
+from swarmlet.model.disk_space import SPARE
 from swarmlet.model.oci import Part, Platform
 from tests.fakes.tls_registry import TlsRegistry, hash_bytes, make_image, make_layer
 
@@ -101,6 +102,9 @@ def test_deltas_rebuild_the_layers_that_a_node_lacks(content, source, old, new, 
     cost = add_up([answer, answer], [read_image(content, held, AMD64)])
     assert cost.size < 2000 < len(NOISE) * len(lacking) < cost.whole
     assert cost.space == sum(map(len, lacking))
+    assert cost.count_needed() > SPARE + cost.space
+    assert cost.adjust_to(0) == cost.adjust_to(2 * SPARE) == cost
+    assert cost.adjust_to(SPARE).size == cost.whole
 
 
 @pytest.mark.parametrize("data", [random.Random(2).randbytes(300_000), b"small"], ids=["unrelated", "small"])

@@ -7,7 +7,7 @@ import errno
 import gzip
 import itertools
 import tempfile
-from collections import defaultdict, deque
+from collections import defaultdict
 from pathlib import Path
 from typing import NamedTuple
 from unittest import mock
@@ -22,7 +22,7 @@ from swarmlet.coordinator.log_store import LogStore
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.views.kept_lines import KeptSource, kept_lines
 from swarmlet.model import log_lines, log_tail
-from swarmlet.model.log_lines import Joiner, Line, LineKind, Range, Reader, Seen, encode
+from swarmlet.model.log_lines import Joiner, LastLines, Line, LineKind, Range, Reader, Seen, encode
 from tests.fakes.records import CLUSTER, assignment, node, workload
 
 TAGS = ("0.1", "0.2", "1.1", "2.1", "-")
@@ -31,15 +31,15 @@ LIVE = ("0.2", "1.1")
 
 def read_plainly(store: LogStore, wanted: Range, replica: int | None) -> tuple[list[Line], Seen]:
     """Return the tail, and what was seen, from all stored lines."""
-    tails: defaultdict[int, deque[Line]] = defaultdict(lambda: deque(maxlen=wanted.tail))
+    tails = defaultdict(lambda: LastLines(wanted.tail))
     seen, joiner, since_ms = Seen(), Joiner(), wanted.since_ms or 0
     stored = [line for lines in store.read("w", since_ms) for line in lines]
     for line in stored:
         seen.add_stored(line)
     output = (line for line in stored if line.kind is not LineKind.SO_FAR and line.at_ms >= since_ms)
     for line in [*joiner.feed(line for line in output if replica in {None, line.replica}), *joiner.rest()]:
-        tails[line.replica].append(line)
-    return sorted(itertools.chain(*tails.values()), key=lambda line: line.at_ms), seen
+        tails[line.replica].add(line)
+    return sorted(itertools.chain(*map(LastLines.end, tails.values())), key=lambda line: line.at_ms), seen
 
 
 def read_tail(store: LogStore, wanted: Range, replica: int | None = None) -> tuple[list[Line], Seen]:
@@ -125,6 +125,16 @@ def test_a_tail_is_the_same_as_from_all_lines(
             assert sorted(seen.to_lines()) == sorted(all_seen.to_lines())
             assert seen.newest_ms == all_seen.newest_ms
             assert [seen._texts.get(tag) for tag in LIVE] == [all_seen._texts.get(tag) for tag in LIVE]
+
+
+@pytest.mark.parametrize(("tail", "sizes"), [(1, [3]), (2, [40_000, 3]), (3, [5, 40_000, 3])])
+def test_a_long_line_counts_once_and_comes_whole(tmp_path: Path, tail: int, sizes: list[int]) -> None:
+    store, pieces = LogStore(tmp_path, 10**9), log_lines.split(b"first\n" + b"x" * 40_000 + b"\nend\n")[0]
+    kinds = {True: LineKind.OUT, False: LineKind.OUT_PART}
+    add(store, [Line("0.2", at, kinds[ends], text) for at, (text, ends) in enumerate(pieces, 1)], Seen())
+    lines = read_tail(store, Range(tail=tail))[0]
+    text = b"".join(line.text + b"\n" * (line.kind is LineKind.OUT) for line in lines)
+    assert [*map(len, text.splitlines())] == sizes
 
 
 def write_long_log(directory: Path, writes: int) -> LogStore:
