@@ -83,6 +83,7 @@ nav:
       - Updates of workloads: docs/reference/rollouts.md
       - Fleets: docs/reference/fleets.md
       - Backups, restores and moves: docs/reference/backups.md
+      - Python functions: docs/reference/functions.md
       - Limits: docs/reference/limits.md
       - How upgrades work: docs/reference/upgrades.md
       - Changelog: CHANGELOG.md

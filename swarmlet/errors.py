@@ -1640,6 +1640,11 @@ class Code:
         "the test message to {name} could not be delivered: {why}",
         NOTHING, "to change the receiver's URL, run:  stratoswarm notify add {name}",
     )
+    NODES_DIFFER: Final = _entry(
+        "SWL-751", WorkError, Exit.FAILED,
+        "the nodes would give another result than this machine: {detail}",
+        "the function may have run, but its results and files are discarded", "{hint}",
+    )
     INTERNAL: Final = _entry(
         "SWL-799", SwarmletError, Exit.FAILED,
         "an internal error occurred: {detail}",

@@ -37,6 +37,7 @@ OWNERS = {
     "apprise": {"coordinator/notifications/sender.py"},
     "dask": {"dask/"},
     "distributed": {"dask/"},
+    "fsspec": {"dask/"},
     "docker": {"client/docker/engine_client.py"},
     "sqlite3": {"coordinator/store"},
     "psutil": {"hardware/readings.py"},

@@ -90,6 +90,7 @@ class Functions:
         initializer: Callable[[], object] | None = None,
         requirements: AnyPath | Sequence[AnyPath] | None = None,
         retries: int = 2,
+        repeat_slow: bool = False,
         ordered: bool = True,
         return_exceptions: bool = False,
         results: Literal["pickle", "json"] = "pickle",
@@ -100,26 +101,28 @@ class Functions:
         """Call a function with each input on the nodes, and return an iterator over the results.
 
         Args:
-            function: It runs with this program's version of Python, its packages and its own modules.
+            function: It runs with this program's version of Python, its packages and its project.
             inputs: They are read as the results are taken, so they may be endless.
             workers: How many calls run at a time; by default one on each core of the nodes.
             initializer: Each worker calls it first; the function sees the globals that it sets.
             requirements: Packages or a requirements file; by default those of this program.
-            retries: How often an input may run again, when its worker is lost or a slow node holds it.
+            retries: How often an input may run again, when its worker is lost.
+            repeat_slow: Whether an idle worker also runs an input that a slow node holds.
             ordered: Whether results come in the order of the inputs, or as they arrive.
             return_exceptions: Whether an exception takes the place of its result, or ends the iteration.
             results: ``json`` unpickles nothing here, for nodes that you do not trust.
             progress: Whether standard error shows a line of progress; by default if it is a terminal.
             timeout: Seconds from this call after which the wait for a result raises ``SWL-511``.
-            fields: ``resources``, ``constraints``, ``node_type``, ``env``, ``files``, ``secrets``,
-                ``secret_env``, ``secret_files``, ``devices``, ``isolation`` and ``priority``, as in a file.
+            fields: ``resources``, ``constraints``, ``node_type``, ``env``, ``secrets``, ``secret_env``,
+                ``secret_files``, ``devices``, ``isolation`` and ``priority``, as in a file; ``files`` that
+                Git ignores, and the folders of ``outputs``, whose new files arrive with the results.
 
         Raises:
             UsageError: The function cannot be pickled, or some nodes cannot get a package.
         """
         options = self._options("map", workers, initializer, requirements, results, fields)
         delivery = (ordered, return_exceptions, progress, timeout)
-        return self._results(function, inputs, options, retries, delivery, star=False)
+        return self._results(function, inputs, options, (retries, repeat_slow), delivery, star=False)
 
     @overload
     def starmap(
@@ -176,6 +179,7 @@ class Functions:
         initializer: Callable[[], object] | None = None,
         requirements: AnyPath | Sequence[AnyPath] | None = None,
         retries: int = 2,
+        repeat_slow: bool = False,
         ordered: bool = True,
         return_exceptions: bool = False,
         results: Literal["pickle", "json"] = "pickle",
@@ -186,7 +190,7 @@ class Functions:
         """Do as :meth:`map`, but each input has the arguments of a call, as for ``itertools.starmap``."""
         options = self._options("starmap", workers, initializer, requirements, results, fields)
         delivery = (ordered, return_exceptions, progress, timeout)
-        return self._results(function, inputs, options, retries, delivery, star=True)
+        return self._results(function, inputs, options, (retries, repeat_slow), delivery, star=True)
 
     @checked
     def executor(
@@ -240,7 +244,7 @@ class Functions:
         function: Callable[..., Any],
         inputs: Iterable[Any],
         options: WorkerOptions,
-        retries: int,
+        repeats: tuple[int, bool],
         delivery: tuple[bool, bool, bool | None, float | None],
         *,
         star: bool,
@@ -251,7 +255,7 @@ class Functions:
 
         ordered, return_exceptions, progress, timeout = delivery
         shows = bool(sys.stderr and sys.stderr.isatty()) if progress is None else progress
-        submitter = Submitter(self._pools(), options, retries, shows=shows)
+        submitter = Submitter(self._pools(), options, repeats[0], repeats_slow=repeats[1], shows=shows)
         kind = SizedResults if isinstance(inputs, Sized) else Results
         pickled = function_of(function, submitter.session.notes)
         return kind(submitter, pickled, inputs, Delivery(ordered, return_exceptions, shows, timeout, star))

@@ -20,6 +20,7 @@ class WorkerFields(TypedDict, total=False):
     isolation: str | None
     cloud_metadata: bool | None
     node_type: str | None
+    outputs: AnyPath | Sequence[AnyPath] | None
     priority: int | None
     resources: Mapping[str, str | float] | None
     secret_env: Mapping[str, str] | None
@@ -42,7 +43,6 @@ class ProcessFields(WorkerFields, total=False):
     logs: Mapping[str, object] | None
     names: Words | None
     network: str | None
-    outputs: Words | None
     outputs_keep: str | None
     outputs_keep_s: int | None
     overlap: str | None
@@ -89,6 +89,7 @@ class MapOptions(WorkerFields, total=False):
     initializer: Callable[[], object] | None
     requirements: AnyPath | Sequence[AnyPath] | None
     retries: int
+    repeat_slow: bool
     ordered: bool
     results: Literal["pickle", "json"]
     progress: bool | None

@@ -121,7 +121,7 @@ class Swarm(Functions):
 
         Args:
             command: A program with its arguments, or the arguments of ``python``. A text is split into words.
-            python: A script of this machine, which comes with the modules and packages that it imports.
+            python: A script of this machine, which comes with its project and the packages that it imports.
             name: The name of the workload; by default the cluster chooses one.
             fields: Fields of a deploy file, with its units, such as ``resources={"memory": "1g"}``. With
                 ``domain="shop.example.com"`` it is a service.
@@ -131,11 +131,13 @@ class Swarm(Functions):
         """
         from swarmlet.client.deploy.single import request_of  # noqa: PLC0415 - loads the readers of files
 
-        request = request_of(self.api, _workload_fields(command, python, name, fields), self._reporter)
-        if python is not None:
-            from swarmlet.client.environment.preparation import with_needs_of  # noqa: PLC0415 - for scripts
+        given = _workload_fields(command, python, name, fields)
+        if python is None:
+            request = request_of(self.api, given, self._reporter)
+        else:
+            from swarmlet.client.environment.script_request import make_request  # noqa: PLC0415 - for scripts
 
-            request = with_needs_of(self.api, request, Path(python), fields, self._reporter)
+            request = make_request(self.api, Path(python), given, self._reporter)
         return Workload(self.api, self.api.workloads.submit(request))
 
     @checked

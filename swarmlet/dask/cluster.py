@@ -5,31 +5,30 @@ from __future__ import annotations
 import asyncio
 import atexit
 import contextlib
+import functools
 import math
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, Unpack
 
 from dask.utils import parse_bytes
+from distributed import Client
 from distributed.comm import connect
 from distributed.core import Status, rpc
 from distributed.deploy import Cluster
 from distributed.objects import SchedulerInfo
 from msgspec.structs import replace
-from tornado.ioloop import PeriodicCallback
 
 from swarmlet.client.api import Api
 from swarmlet.client.arguments import AnyPath, as_lines, checked
-from swarmlet.client.environment import imports
-from swarmlet.client.functions.differences import Differences, Edits
-from swarmlet.client.functions.places import places_of
 from swarmlet.client.keywords import ProcessFields
 from swarmlet.client.log_reporter import LogReporter
 from swarmlet.client.swarm import Swarm
-from swarmlet.dask import node_program
+from swarmlet.dask import local_files, node_program
 from swarmlet.dask.dashboard import Dashboard
 from swarmlet.dask.failures import Trouble, firewall_hint, not_started
-from swarmlet.dask.request import keep_environment_here, layout_of, scheduler_node, worker_request
+from swarmlet.dask.project_line import ProjectLine
+from swarmlet.dask.request import keep_environment_here, scheduler_node, worker_request
 from swarmlet.dask.workloads import DaskWorkload, DaskWorkloads
 from swarmlet.errors import Code, error, usage_error
 from swarmlet.model.address import parse_address
@@ -39,14 +38,12 @@ _MEMORY: Final = "1g"
 #: Below the ports that Linux gives to outgoing connections and Kubernetes to services.
 _PORTS: Final = range(20000, 30000)
 _PAUSE_S: Final = 0.05
-#: Milliseconds between two looks for edited files.
-_EDITS_MS: Final = 1000
 #: Seconds for one try to connect to the scheduler; the coordinator holds a connection for five.
 _CONNECT_S: Final = 8.0
 
 
 class SwarmCluster(Cluster):
-    """Dask on the nodes of a cluster, with this program's Python, packages and modules.
+    """Dask on the nodes of a cluster, with this program's Python, packages and project.
 
     The constructor returns when the workers have connected, except those that wait for room on a node. All
     ends with :meth:`close`, or with this program.
@@ -60,7 +57,8 @@ class SwarmCluster(Cluster):
         ports: The coordinator's ports to choose from; the scheduler and each worker need one.
         timeout: Seconds to wait for the scheduler and the workers, after the upload.
         swarm: The cluster; by default ``Swarm()``.
-        fields: Fields of a deploy file for each worker, such as ``constraints`` or ``resources``.
+        fields: Fields of a deploy file for each worker, such as ``constraints`` or ``resources``; and
+            ``files`` and ``outputs``, as for ``Swarm.map``.
 
     Raises:
         SwarmletError: ``SWL-568``: Dask cannot start. ``SWL-406``: some nodes cannot get this Python or a
@@ -83,25 +81,29 @@ class SwarmCluster(Cluster):
         swarm: Swarm | None = None,
         **fields: Unpack[ProcessFields],
     ) -> None:
+        if fields.get("outputs") and threads > 1:
+            raise usage_error(
+                "outputs needs workers with one thread, since their files are taken after each task",
+                "use more workers instead of  threads=",
+            )
         self._reporter, self._api = LogReporter(), (swarm or Swarm()).api
         self._owns_api = swarm is None
         keep_environment_here()
+        _send_changes_before_tasks()
         certificate, key = _new_certificate()
-        request, nodes, _ = worker_request(
+        (request, nodes, _), project, differences = worker_request(
             self._api, _with_memory(fields, memory), as_lines(requirements), self._reporter, bokeh=dashboard
         )
         request = replace(
             request, env={**request.env, node_program.CERTIFICATE: certificate, node_program.KEY: key}
         )
-        view, places = self._api.cluster.get(), places_of(fields.get("files"), needs_layout=True)
+        view, self._places = self._api.cluster.get(), project.places
         hosts = [*dict.fromkeys(parse_address(text).host for text in view.endpoints)]
         self._local_nodes = {name for group in nodes for name in group.nodes if name in view.local_nodes}
-        self._differences = Differences(places, self._reporter.warn)
-        self._edits = Edits([*places.listed, *imports.own_paths()], "SwarmCluster", self._reporter.warn)
+        self._project = ProjectLine(project, differences)
+        self._answering: asyncio.Task[None] | None = None
         limit = (request.resources.memory_mb or 0) * 10**6
-        self._settings = node_program.Settings(
-            hosts, threads=threads, memory=limit, dashboard=dashboard, layout=layout_of(places)
-        )
+        self._settings = node_program.Settings(hosts, threads=threads, memory=limit, dashboard=dashboard)
         self._workloads = DaskWorkloads(self._api, request, self._settings, ports)
         self._ports = ports
         self._room = max(1, sum(group.room for group in nodes) // threads)
@@ -183,7 +185,9 @@ class SwarmCluster(Cluster):
         while not await _answers(address, arguments, scheduler):
             self._raise_failure(until, timeout_s, [scheduler])
         self.scheduler_comm = rpc(address, connection_args=arguments)
-        self.periodic_callbacks["edits"] = PeriodicCallback(self._edits.check, _EDITS_MS)
+        self._answering = asyncio.create_task(self._project.answer_reports(self.scheduler_comm))
+        local_files.add_cluster(self._places)
+        await self._project.send(self.scheduler_comm)
         await self._start()
         if self._settings.dashboard:
             self._dashboard = Dashboard(address, arguments)
@@ -226,10 +230,12 @@ class SwarmCluster(Cluster):
         if self.status in {Status.closing, Status.closed}:
             return
         self.status = Status.closing
-        for task in filter(None, (self._starting, self._watch_worker_status_task)):
+        for task in filter(None, (self._starting, self._watch_worker_status_task, self._answering)):
             task.cancel()
             await asyncio.wait([task])
         self._watch_worker_status_task = None
+        if self._answering:
+            local_files.remove_cluster(self._places)
         if self._dashboard:
             await self._dashboard.close()
         await super()._close()
@@ -237,6 +243,11 @@ class SwarmCluster(Cluster):
         self._workloads.close()  # blocks: a program that exits can start no thread
         if self._owns_api:
             self._api.close()
+
+    def _send_changes(self) -> None:
+        """Bring the workers' project up to date; inside Dask's event loop that cannot be waited for."""
+        if self.status == Status.running and not self.asynchronous and self._project.look():
+            self.sync(self._project.send, self.scheduler_comm)
 
     # ---- workers
 
@@ -272,8 +283,6 @@ class SwarmCluster(Cluster):
             name = self.scheduler_info["workers"].pop(msg, {}).get("name")
             if name in self.workers:
                 self.workers[name].lease.look_soon()
-        elif op == node_program.FINDINGS:
-            self._differences.check(msg.encode())
         else:
             super()._update_worker_status(op, msg)
 
@@ -296,11 +305,27 @@ class SwarmCluster(Cluster):
     async def _subscribe_again(self) -> Any:
         while True:
             with contextlib.suppress(OSError):
+                self._project.forget_scheduler()
+                await self._project.send(self.scheduler_comm)
                 comm = await self.scheduler_comm.live_comm()
                 await comm.write({"op": "subscribe_worker_status"})
                 self.scheduler_info = SchedulerInfo(await comm.read())
                 return comm
             await asyncio.sleep(1)
+
+
+@functools.cache
+def _send_changes_before_tasks() -> None:
+    """Make every client of a ``SwarmCluster`` do that; Dask has no hook for it."""
+    submit = Client._graph_to_futures  # noqa: SLF001 - all tasks pass it
+
+    @functools.wraps(submit)
+    def submit_later(client: Any, *arguments: Any, **options: Any) -> Any:
+        if isinstance(client.cluster, SwarmCluster):
+            client.cluster._send_changes()  # noqa: SLF001 - of this module
+        return submit(client, *arguments, **options)
+
+    Client._graph_to_futures = submit_later  # noqa: SLF001
 
 
 async def _answers(address: str, arguments: Mapping[str, Any], scheduler: DaskWorkload) -> bool:

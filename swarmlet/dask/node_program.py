@@ -1,4 +1,4 @@
-"""Runs Dask's scheduler or one worker on a node. The client sends this file, so it imports no Swarmlet.
+"""Runs Dask's scheduler or one worker on a node. The client sends this file, and the package of workers.
 
 The program listens on loopback. Everybody reaches it at a published port of the coordinator, by TLS with the
 one key of this Dask cluster. Its only argument is JSON, with the fields of :class:`Settings`.
@@ -8,37 +8,45 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import importlib
 import json
 import os
+import pickle
+import re
 import socket
 import sys
 import time
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
-from typing import Any, Final, NamedTuple, NoReturn
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, NoReturn
 
 import dask
 import distributed
+import fsspec
 from distributed import versions
 from distributed.comm import registry, tcp
 from distributed.comm.addressing import parse_host_port, unparse_host_port
 from distributed.core import Status
+from distributed.worker_state_machine import ExecuteFailureEvent, ExecuteSuccessEvent
+from fsspec.implementations.local import LocalFileSystem
 from tornado.iostream import IOStream
+
+if TYPE_CHECKING or __package__:
+    from swarmlet.client.functions.worker import imported, outputs, project, surroundings, watch
+else:
+    sys.path.append(os.path.abspath("_swarmlet_worker.zip"))  # noqa: PTH100 - text
+    from _swarmlet_worker import imported, outputs, project, surroundings, watch
 
 #: The variables with the certificate and its key; the cluster stores variables encrypted.
 CERTIFICATE: Final = "TLS_CERTIFICATE_OF_DASK"
 KEY: Final = "TLS_KEY_OF_DASK"
 #: The operation of the scheduler that turns a connection into one to its dashboard.
 DASHBOARD: Final = "swarmlet_dashboard"
-#: The name on nodes of ``client/functions/worker/project.py``, and the arguments of its ``arrange``.
-PROJECT: Final = "_swarmlet_project"
-Layout = tuple[dict[str, str], str, list[str]]
-#: The name on nodes of ``client/functions/worker/watch.py``, and the operation that passes its findings on.
-WATCH: Final = "_swarmlet_watch"
-FINDINGS: Final = "swarmlet_findings"
-#: A file with the client's time zone: its name on the first line, and then its data.
-ZONE: Final = "_swarmlet_zone"
+#: The operations of the scheduler by which the client changes the project, by which it takes the reports of
+#: workers, and by which a worker reports.
+UPDATE, REPORTS, _REPORT = "swarmlet_update", "swarmlet_reports", "swarmlet_report"
+#: A file with the fields of :class:`Layout`, as JSON.
+LAYOUT: Final = "_swarmlet_layout.json"
 #: Exit codes, which the client explains.
 UNREACHABLE: Final = 68
 OUT_OF_MEMORY: Final = 71
@@ -62,7 +70,6 @@ class Settings(NamedTuple):
         threads: The threads of the worker.
         memory: The memory limit of the worker, in bytes.
         dashboard: Whether the scheduler serves the dashboard.
-        layout: Where the sent files are in the client's project.
     """
 
     hosts: Sequence[str]
@@ -72,7 +79,36 @@ class Settings(NamedTuple):
     threads: int = 1
     memory: int = 0
     dashboard: bool = False
-    layout: Layout | None = None
+
+
+class Layout(NamedTuple):
+    """What all programs take from the client, as :class:`surroundings.Surroundings` has it for functions.
+
+    Absolute paths below the ``roots`` lead into the project.
+    """
+
+    start: str
+    targets: Sequence[str]
+    roots: Sequence[str]
+    import_folders: Sequence[str]
+    own_names: Sequence[str]
+    own_modules: Sequence[str]
+    time_zone: str
+    zone_file: str
+
+
+class Update(distributed.WorkerPlugin):
+    """Pickled changes of the project, or the folders of the outputs. Dask gives it to later workers too."""
+
+    def __init__(self, changes: bytes, folders: Sequence[str]) -> None:
+        self.changes, self.folders = changes, folders
+
+    def setup(self, worker: Any) -> None:
+        """Change the worker's copy."""
+        if self.changes:
+            worker.tree.apply(pickle.loads(self.changes))  # noqa: S301 - the client sends code anyway
+        else:
+            worker.outputs.allow(self.folders)
 
 
 def address_of(host: str, port: int) -> str:
@@ -183,19 +219,37 @@ def _warn_of_missing_modules(scheduler: Any) -> None:
     scheduler.report = report_and_warn
 
 
-def _pass_findings_on(scheduler: Any) -> None:
-    """Send the findings of workers to the ``SwarmCluster``, which follows the workers' status."""
+def _serve_client(scheduler: Any, tree: project.Tree) -> None:
+    """Take the client's changes of the project, and let workers ask the client whether a result counts."""
+    lines, turn = asyncio.Queue[Any](), asyncio.Lock()
 
-    def pass_on(body: str, **_sender: Any) -> None:
-        with contextlib.suppress(KeyError, OSError):  # it is not connected
-            scheduler.plugins["worker-status"].bcomm.send([FINDINGS, body])
+    async def update(name: str, changes: bytes, folders: Sequence[str]) -> None:
+        tree.apply(pickle.loads(changes) if changes else ())  # noqa: S301 - as above
+        plugin = pickle.dumps(Update(changes, folders))
+        await scheduler.register_worker_plugin(None, plugin, name, idempotent=False)
 
-    scheduler.stream_handlers[FINDINGS] = pass_on
+    async def keep_line(comm: Any) -> Any:
+        lines.put_nowait((comm, lost := asyncio.Event()))
+        await lost.wait()  # afterwards Dask reads from it again
+        return Status.dont_reply
+
+    async def report(**fields: Any) -> Any:
+        async with turn:
+            while True:
+                line, lost = await lines.get()
+                with contextlib.suppress(OSError):  # the client opens another one
+                    await line.write(fields)
+                    verdict = await line.read()
+                    lines.put_nowait((line, lost))
+                    return verdict
+                lost.set()
+
+    scheduler.handlers |= {UPDATE: update, REPORTS: keep_line, _REPORT: report}
 
 
-def _watch_tasks(settings: Settings) -> Any:
-    """Add the next step to the errors of tasks that miss a file, and return a ``Watch`` for this worker."""
-    watch, describe = importlib.import_module(WATCH), distributed.worker.error_message
+def _add_advice() -> None:
+    """Add the next step to the errors of tasks that may come of the node's files."""
+    describe = distributed.worker.error_message
 
     def error_message(failure: BaseException, *args: Any, **kwargs: Any) -> Any:
         if advice := watch.advice_for(failure):
@@ -203,17 +257,14 @@ def _watch_tasks(settings: Settings) -> Any:
         return describe(failure, *args, **kwargs)
 
     distributed.worker.error_message = error_message
-    home = Path(str(watch.__file__)).resolve().parent
-    top = home / importlib.import_module(PROJECT).TREE if settings.layout else home
-    return watch.Watch(str(home), str(top), distributed.warn)
 
 
-async def _run_scheduler(settings: Settings, **listening: Any) -> None:
+async def _run_scheduler(settings: Settings, tree: project.Tree, _layout: Layout, **listening: Any) -> None:
     _compare_only_shared_packages()
     scheduler = distributed.Scheduler(dashboard=settings.dashboard, **listening)
     scheduler.http_server.stop()  # every program of the node could open that port
     _warn_of_missing_modules(scheduler)
-    _pass_findings_on(scheduler)
+    _serve_client(scheduler, tree)
 
     async def serve_dashboard(comm: Any) -> Any:
         near, far = socket.socketpair()
@@ -234,26 +285,47 @@ async def _run_scheduler(settings: Settings, **listening: Any) -> None:
     await scheduler.finished()
 
 
-async def _run_worker(settings: Settings, **listening: Any) -> None:
+async def _run_worker(settings: Settings, tree: project.Tree, layout: Layout, **listening: Any) -> None:
     published = address_of(settings.hosts[0], settings.port)
-    tasks = _watch_tasks(settings)
+    _add_advice()
+    misses, values = watch.Watch(tree), imported.Imported({}, layout.own_modules)
 
     class Worker(distributed.Worker):
         address = published  # shuffles and actors give this to others, whatever ``contact_address`` is
+        #: Why no result counts any more: what the code has missed may live on in this process.
+        difference = ""
+        reporting = asyncio.Lock()
 
         async def execute(self, *args: Any, **kwargs: Any) -> Any:
             outcome = await super().execute(*args, **kwargs)
-            if tasks.is_due() and (findings := await asyncio.to_thread(tasks.findings)):
-                self.batched_send({"op": FINDINGS, "body": json.dumps(findings)})
+            if isinstance(outcome, ExecuteFailureEvent):
+                misses.excuse(outcome.exception.data)
+            if (fault := await self.report(outcome.key)) and isinstance(outcome, ExecuteSuccessEvent):
+                names = {"key": outcome.key, "run_id": outcome.run_id, "stimulus_id": outcome.stimulus_id}
+                return ExecuteFailureEvent.from_exception(RuntimeError(fault), **names)
             return outcome
 
+        async def report(self, key: object) -> str:
+            """Send the client the findings and the files of a task; return why its result does not count."""
+            async with self.reporting:
+                try:
+                    files = self.outputs.take()
+                except outputs.UnsentError as fault:
+                    return f"the outputs of the task cannot be sent: {fault}"
+                findings, why = misses.findings() + values.findings(), ""
+                if (files or findings) and not self.difference:
+                    fields = {"findings": json.dumps(findings).encode(), "files": files, "task": str(key)}
+                    self.difference, why = await getattr(self.scheduler, _REPORT)(**fields)
+                return self.difference or why
+
+    Worker.tree, Worker.outputs = tree, outputs.Outputs(tree)
     worker = Worker(
         address_of(settings.hosts[0], settings.scheduler_port),
         name=settings.name,
         nthreads=settings.threads,
         memory_limit=settings.memory,
         contact_address=published,
-        local_directory=os.environ["HOME"],
+        local_directory=os.path.dirname(tree.top),  # noqa: PTH120 - text
         dashboard=False,
         **listening,
     )
@@ -262,9 +334,9 @@ async def _run_worker(settings: Settings, **listening: Any) -> None:
         _exit(OUT_OF_MEMORY, "Dask itself needs most of this worker's memory")
     await worker
     worker.http_server.stop()
-    watch = asyncio.create_task(_exit_when_stuck(worker))
+    watching = asyncio.create_task(_exit_when_stuck(worker))
     await worker.finished()
-    watch.cancel()
+    watching.cancel()
 
 
 def _measure_as_the_limit_does(monitor: Any) -> None:
@@ -296,23 +368,40 @@ def _exit(code: int, message: str) -> NoReturn:
     os._exit(code)
 
 
-def _look_like_the_client(layout: Layout | None) -> None:
-    """Take the client's time zone, and the layout of its project."""
-    project = importlib.import_module(PROJECT)
-    zone, _, zone_file = Path(ZONE).read_bytes().partition(b"\n")
-    project.use_zone(zone.decode(), zone_file)
-    if layout:
-        project.arrange(*layout)
-        os.chdir(f"{project.TREE}/{layout[1]}")
+def _look_like_the_client(layout: Layout) -> project.Tree:
+    """Take the client's time zone and working folder, and let its absolute paths lead into the project."""
+    surroundings.use_zone(layout.time_zone, bytes.fromhex(layout.zone_file))
+    (tree := project.Tree(layout.start, layout.targets)).lock_targets()
+    surroundings.use_folders(tree, layout.import_folders, layout.own_names)
+
+    class NodeFileSystem(LocalFileSystem):  # type: ignore[misc] # it has no types
+        """Dask's readers and writers make each path absolute on the client."""
+
+        @classmethod
+        def _strip_protocol(cls, path: Any) -> str:
+            whole: str = super()._strip_protocol(path)
+            if tree.is_of_windows and (on_drive := re.search(r"/[A-Za-z]:/.*", whole)):
+                whole = on_drive[0]
+            is_of_project = any(f"{whole}/".startswith(f"{root}/") for root in layout.roots)
+            return tree.top + whole if is_of_project and not whole.startswith(tree.top) else whole
+
+        def __reduce__(self) -> tuple[Any, ...]:
+            return partial(fsspec.filesystem, "file", **self.storage_options), ()
+
+    fsspec.register_implementation("file", NodeFileSystem, clobber=True)
+    return tree
 
 
 async def _main(settings: Settings) -> None:
     security = security_of(os.environ.pop(CERTIFICATE), os.environ.pop(KEY))
     dask.config.update_defaults({"distributed": {"scheduler": {"no-workers-timeout": "10 minutes"}}})
-    _look_like_the_client(settings.layout)
+    layout = Layout(*json.loads(Path(LAYOUT).read_bytes()))  # noqa: ASYNC240 - nothing else runs yet
+    tree = _look_like_the_client(layout)
     _use_reachable_host(settings)
     await (_run_worker if settings.name else _run_scheduler)(
         settings,
+        tree,
+        layout,
         protocol="tls",
         host="127.0.0.1",
         port=int(os.environ["SWARM_PORT"]),

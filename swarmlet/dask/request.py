@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import inspect
+import json
 import os
 import sys
 import warnings
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import cloudpickle
 from msgspec.structs import replace
 
 from swarmlet.client.api import Api
 from swarmlet.client.environment import imports, installed
+from swarmlet.client.environment.places import ProjectPaths
 from swarmlet.client.environment.preparation import (
     Environment,
     Prepared,
@@ -22,12 +24,15 @@ from swarmlet.client.environment.preparation import (
     prepare,
     python_request,
 )
+from swarmlet.client.environment.project import Project, list_targets
+from swarmlet.client.functions import worker_archive
+from swarmlet.client.functions.differences import Differences
+from swarmlet.client.functions.options import take_places
 from swarmlet.client.functions.pickler import reduced_environment
-from swarmlet.client.functions.places import Places
 from swarmlet.client.functions.session import time_zone
-from swarmlet.client.functions.worker import project, watch
+from swarmlet.client.functions.worker.project import to_tree
 from swarmlet.client.reporter import Reporter
-from swarmlet.client.uploads import from_bytes
+from swarmlet.client.uploads import Local, from_bytes
 from swarmlet.dask import node_program
 from swarmlet.dask.failures import no_room, not_started
 from swarmlet.errors import usage_error
@@ -42,7 +47,7 @@ _SCHEDULER_BYTES: Final = 500 * 10**6
 #: Fields of a deploy file that make a workload a Dask worker, or something else.
 _RESERVED: Final = frozenset({
     "command", "deadline", "image", "kind", "mode", "name", "on_partition", "parallel", "port", "ports",
-    "python_version", "replicas", "restart", "retries", "schedule",
+    "python_version", "replicas", "restart", "retries", "schedule", "source",
 })  # fmt: skip
 #: Arguments of ``LocalCluster``, and their names here.
 _MEANT: Final = {"dashboard_address": "dashboard", "memory_limit": "memory", "threads_per_worker": "threads"}
@@ -62,6 +67,14 @@ _ENV: Final = {
 }
 
 
+class Start(NamedTuple):
+    """The request for a worker without its name, port and key; its project; and the judge of its findings."""
+
+    prepared: Prepared
+    project: Project
+    differences: Differences
+
+
 def worker_request(
     api: Api,
     fields: Mapping[str, Any],
@@ -69,8 +82,8 @@ def worker_request(
     reporter: Reporter,
     *,
     bokeh: bool,
-) -> Prepared:
-    """Return the request for a worker, without its name, port and key.
+) -> Start:
+    """Return what workers start with, after the uploads.
 
     Args:
         api: The cluster.
@@ -92,6 +105,7 @@ def worker_request(
         raise not_started(
             detail, "ask for access to the whole cluster, or use Swarm.map, which needs no port"
         )
+    places, fields = take_places(fields)
     request = python_request(api, [PROGRAM], fields, reporter)
     if (request.resources.memory_mb or 0) < _LEAST_MB:
         raise usage_error(
@@ -107,7 +121,11 @@ def worker_request(
         restart=RestartPolicy.ALWAYS,
         on_partition=OnPartition.STOP,  # a node that is cut off would not hear that the client has gone
     )
-    return prepare(api, request, _environment(requirements, reporter, bokeh=bokeh), reporter)
+    environment = _environment(requirements, reporter, bokeh=bokeh)
+    project = Project(places, environment.own, list_targets(request))
+    differences = Differences(ProjectPaths(places), environment.own.keys() - {"swarmlet"})
+    files = (*environment.files, *project.archive(), _describe_layout(project, environment, differences))
+    return Start(prepare(api, request, environment._replace(files=files), reporter), project, differences)
 
 
 def keep_environment_here() -> None:
@@ -119,9 +137,20 @@ def keep_environment_here() -> None:
     cloudpickle.Pickler.dispatch_table[type(os.environ)] = reduce
 
 
-def layout_of(places: Places) -> node_program.Layout | None:
-    """Return where the ``files`` and the program's modules are in its project; ``None`` without files."""
-    return (dict(places.links()), places.start, places.import_folders()) if places.start else None
+def _describe_layout(project: Project, environment: Environment, differences: Differences) -> Local:
+    places, (zone, zone_file) = project.places, time_zone()
+    own = (places.start, places.repository, *places.named, *places.outputs)
+    layout = node_program.Layout(
+        start=to_tree(places.start),
+        targets=project.targets,
+        roots=[to_tree(one) for one in own if one],
+        import_folders=[*map(to_tree, environment.list_import_folders())],
+        own_names=[*environment.own],
+        own_modules=[*differences.modules],
+        time_zone=zone,
+        zone_file=zone_file.hex(),
+    )
+    return from_bytes(json.dumps(layout).encode(), node_program.LAYOUT)
 
 
 def scheduler_node(api: Api, candidates: Collection[str]) -> str:
@@ -142,14 +171,7 @@ def _environment(requirements: Sequence[str] | None, reporter: Reporter, *, boke
     named = {installed.name_of(line) for line in own.requirements}
     of_dask = installed.pinned(installed.providers([*always, *(["bokeh"] if bokeh else [])]))
     further = (line for line in of_dask if installed.name_of(line) not in named)
-    sources = {
-        PROGRAM: node_program,
-        f"{node_program.PROJECT}.py": project,
-        f"{node_program.WATCH}.py": watch,
-    }
-    files = [from_bytes(Path(str(one.__file__)).read_bytes(), name) for name, one in sources.items()]
-    zone, zone_file = time_zone()
-    files.append(from_bytes(f"{zone}\n".encode() + zone_file, node_program.ZONE))
+    files = from_bytes(Path(node_program.__file__).read_bytes(), PROGRAM), worker_archive.archive()
     return own._replace(
         requirements=(*own.requirements, *further), files=(*own.files, *files), imported=frozenset()
     )

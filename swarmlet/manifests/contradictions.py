@@ -329,7 +329,8 @@ def _files(request: SubmitRequest) -> Iterator[FieldFault]:
             yield FieldFault(
                 "files", f"files has the path {file.path[:80]!r} twice", "list each path only once"
             )
-        paths.add(file.path)
+        if request.kind.needs_engine or not file.unpack:  # a process unpacks one archive after the other
+            paths.add(file.path)
 
 
 def _scratch(request: SubmitRequest) -> Iterator[FieldFault]:

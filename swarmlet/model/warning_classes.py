@@ -15,16 +15,8 @@ from swarmlet.errors import usage_error
 WarningText = NewType("WarningText", str)
 
 
-class Unasked(enum.Enum):
-    """A row that needs no option."""
-
-    def note(self, text: str) -> WarningText:
-        """Return a warning of this row."""
-        return WarningText(text)
-
-
 @enum.unique
-class Harmless(Unasked):
+class Harmless(enum.Enum):
     """Warnings that may end with exit code 0, each with the reason."""
 
     AS_ORIGINAL = "Docker, Compose or Kubernetes does the same"
@@ -36,6 +28,10 @@ class Harmless(Unasked):
     KEEPS_MORE = "data is kept that might have been deleted"
     STATE = "it reports what is going on, and the command's exit code follows the outcome"
     ADVICE = "it points to a likely mistake of the user's, or to a next step"
+
+    def note(self, text: str) -> WarningText:
+        """Return a warning of this row."""
+        return WarningText(text)
 
 
 @enum.unique
@@ -59,13 +55,4 @@ class Chosen(enum.Enum):
         return WarningText(text)
 
 
-@enum.unique
-class Tolerated(Unasked):
-    """The known exceptions: other data, access or results that still end with exit code 0. Add none."""
-
-    OTHER_IMAGE = "a workload runs another image than its name means"
-    PYTHON_PACKAGES = "nodes get other packages or files than the client has"
-    PYTHON_STATE = "a function sees other state on a node than in the client"
-
-
-Row: TypeAlias = Unasked | Chosen
+Row: TypeAlias = Harmless | Chosen

@@ -1,4 +1,4 @@
-"""No warning about other data, access or results ends with exit code 0 unasked, except the known ones.
+"""No warning about other data, access or results ends with exit code 0 unasked.
 
 mypy holds the first half of that rule: whatever prints a warning takes only what a row of the table has made.
 """
@@ -14,16 +14,10 @@ import pytest
 
 from swarmlet.errors import SwarmletError
 from swarmlet.manifests.compose.differences import Difference
-from swarmlet.model.warning_classes import Chosen, Harmless, Tolerated
+from swarmlet.model.warning_classes import Chosen, Harmless
 
 SOURCE = Path(__file__).parents[2] / "swarmlet"
 TEXTS = {str(path.relative_to(SOURCE)): path.read_text() for path in SOURCE.rglob("*.py")}
-#: How many places in the code give each known exception. Lower a number when you fix one; never raise it.
-KNOWN_EXCEPTIONS = {
-    "OTHER_IMAGE": 2,
-    "PYTHON_PACKAGES": 10,
-    "PYTHON_STATE": 3,
-}
 #: The commands print with a renderer, which also takes the warnings of other commands.
 COMMANDS = ("workloads/deploy.py", "workloads/run.py", "workloads/start_rm.py", "volume_backup.py")
 
@@ -42,11 +36,7 @@ def test_a_warning_that_needs_an_option_is_an_error_without_it(row: Chosen) -> N
     assert row.value in refusal.value.next
 
 
-def test_the_known_exceptions_do_not_grow() -> None:
-    assert count_uses(Tolerated) == KNOWN_EXCEPTIONS
-
-
-@pytest.mark.parametrize("rows", [Harmless, Chosen, Tolerated])
+@pytest.mark.parametrize("rows", [Harmless, Chosen])
 def test_each_row_is_in_use(rows: type) -> None:
     assert count_uses(rows).keys() == rows.__members__.keys()
 

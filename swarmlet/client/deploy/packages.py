@@ -78,10 +78,7 @@ def packages(
         reporter.warn(Harmless.ADVICE.note(asked.warning))
     if not (asked.packages or asked.python_version or asked.requires_python):
         return request
-    if (
-        asked.script
-        and (locked := uv_locks.of_script(asked.script, uploads.folder, reporter.warn)) is not None
-    ):
+    if asked.script and (locked := uv_locks.of_script(asked.script, uploads.folder)) is not None:
         asked = asked._replace(packages=tuple(one.line for one in locked), locked=locked)
     nodes = api.deployments.interpreters(request).items
     if not nodes and (asked.packages or asked.python_version):

@@ -53,10 +53,11 @@ def how_to_bring(file: str, *, is_program: bool = False) -> str:
     )
 
 
-def with_script(  # noqa: PLR0913 - as packages()
+def with_script(  # noqa: PLR0913, PLR0917 - as packages()
     api: Api,
     request: SubmitRequest,
     script: str,
+    files: Sequence[str],
     requirements: Sequence[str],
     reporter: Reporter,
     *,
@@ -65,31 +66,38 @@ def with_script(  # noqa: PLR0913 - as packages()
 ) -> SubmitRequest:
     """Return a request that runs a script, whose arguments are the command so far; with ``send``, upload it.
 
+    It comes with its project and with ``files``.
+
     Raises:
         SwarmletError: ``SWL-400`` when it cannot run, ``SWL-406`` when a package is missing, or the
             coordinator's refusal.
     """
     from swarmlet.client.deploy.packages import modules_of, packages  # noqa: PLC0415 - loads what runs pip
+    from swarmlet.client.environment.places import split_files  # noqa: PLC0415 - as above
     from swarmlet.client.environment.script_needs import needs_of, warn_of_lacking  # noqa: PLC0415 - as above
-    from swarmlet.manifests.deploy_file.requirements import MAIN, requirements_of  # noqa: PLC0415 - as above
+    from swarmlet.client.environment.script_project import with_project  # noqa: PLC0415 - as above
+    from swarmlet.manifests.deploy_file.requirements import requirements_of  # noqa: PLC0415 - as above
 
-    local = _script_at(script) if descriptor_of(script) is None else _piped_script(script)
-    program = local.request.path
-    request = replace(request, command=(program, *request.command), files=(*request.files, local.request))
-    main = look(Path(script, MAIN), MAIN) if local.request.unpack else local
-    path = main.name if descriptor_of(script) is None else ""
+    is_piped = descriptor_of(script) is not None
+    main = _piped_script(script) if is_piped else _find_main(Path(script))
     try:
-        asked = requirements_of(requirements or None, python_version, next(main.read(), b""), path)
+        asked = requirements_of(
+            requirements or None, python_version, next(main.read(), b""), "" if is_piped else main.name
+        )
     except ValueError as fault:
         raise usage_error(f"{main.name}: {fault}", "correct the  # /// script  block of that file") from None
+    named, moved = ([], files) if is_piped else split_files(files)
+    request, uploads = brought(request, None, moved or ())
     wheels, imported = Uploads("."), frozenset[str]()
-    if path:
-        taken = [file.path for file in request.files]
-        needs = needs_of(
-            Path(script), taken, reporter.warn, has_requirements=bool(requirements), is_library=False
+    if is_piped:
+        request = replace(
+            request, command=(main.request.path, *request.command), files=(*request.files, main.request)
         )
-        request = replace(request, files=(*request.files, *map(wheels.add, needs.files)))
-        imported = needs.imported
+        uploads.append(main)
+    else:
+        needs = needs_of(Path(script), has_requirements=bool(requirements), is_library=False)
+        (request, project), imported = with_project(request, Path(script), named, needs), needs.imported
+        uploads += project
         if needs.packages is not None:
             reporter.say(f"using {len(needs.packages.requirements)} packages from {needs.packages.origin}")
             asked = asked._replace(packages=needs.packages.requirements, locked=needs.packages.locked)
@@ -97,16 +105,18 @@ def with_script(  # noqa: PLR0913 - as packages()
     warn_of_lacking(imported, modules_of(request.packages, wheels), request.files, reporter.warn)
     if send:
         wheels.bring(api)
-        bring(api, local)
+        for upload in uploads:
+            bring(api, upload)
     return request
 
 
-def _script_at(name: str) -> Local:
-    path = Path(name)
-    if path.is_dir() and not (path / "__main__.py").is_file():
-        hint = f"specify a script in the folder, or add {path / '__main__.py'}"
-        raise usage_error(f"the folder {name} has no __main__.py to run", hint)
-    return look(path, "." if path.is_dir() else path.name)
+def _find_main(script: Path) -> Local:
+    """Return a script, or the ``__main__.py`` of a folder."""
+    main = script / "__main__.py" if script.is_dir() else script
+    if main != script and not main.is_file():
+        hint = f"specify a script in the folder, or add {main}"
+        raise usage_error(f"the folder {script} has no __main__.py to run", hint)
+    return look(main, main.name)
 
 
 def _piped_script(name: str) -> Local:

@@ -11,6 +11,7 @@ from swarmlet.client.api import Api
 from swarmlet.client.deploy.options import DeployOptions
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.shells import unreplaced
+from swarmlet.client.uploads import Uploads
 from swarmlet.errors import usage_error
 from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload_requests import SubmitRequest
@@ -23,7 +24,14 @@ _MOST_FAULTS: Final = 10
 
 
 def request_of(api: Api, fields: Mapping[str, Any], reporter: Reporter) -> SubmitRequest:
-    """Return the request for a workload, and upload its program, files and packages.
+    """Return the request of :func:`read_request`, and upload its program, files and packages."""
+    request, uploads = read_request(api, fields, reporter)
+    uploads.bring(api)
+    return request
+
+
+def read_request(api: Api, fields: Mapping[str, Any], reporter: Reporter) -> tuple[SubmitRequest, Uploads]:
+    """Return the request for a workload, and the files to upload before it.
 
     Args:
         api: The cluster.
@@ -54,5 +62,4 @@ def request_of(api: Api, fields: Mapping[str, Any], reporter: Reporter) -> Submi
     entrypoint = request.container.entrypoint if request.container else ()
     if literal := unreplaced((*entrypoint, *request.command), request.env):
         reporter.warn(Harmless.AS_ORIGINAL.note(literal))
-    reading.uploads.bring(api)
-    return replace(request, name=name)
+    return replace(request, name=name), reading.uploads

@@ -6,7 +6,7 @@ import contextlib
 import os
 import shutil
 import subprocess
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -14,37 +14,33 @@ from swarmlet.client.deploy import pip
 from swarmlet.client.deploy.wheel_files import normal_name
 from swarmlet.errors import Code, error
 from swarmlet.manifests.deploy_file.requirements import Locked, Script
-from swarmlet.model.warning_classes import Tolerated, WarningText
 
 #: The client is no package for nodes: where a module imports it, it travels as an own module.
 _EXPORT: Final = ("export", "--format=pylock.toml", "--no-header", "--prune=swarmlet")
 #: The time of the files in a built wheel, so that each build gives the same bytes.
 _EPOCH: Final = "315532800"
 _PYPI: Final = "https://pypi.org/simple"
-#: The keys of ``tool.uv`` that say where packages come from.
-_SOURCES: Final = frozenset({"extra-index-url", "find-links", "index", "index-url", "no-index", "sources"})
+_GET_UV: Final = "install uv, or specify the requirements explicitly"
 
 
-def of_project(
-    folder: Path, imported: Collection[str], warn: Callable[[WarningText], None]
-) -> tuple[Locked, ...] | None:
+def of_project(folder: Path, imported: Collection[str]) -> tuple[Locked, ...] | None:
     """Return the packages of the nearest ``uv.lock`` in or above a folder; ``None`` without one.
 
     Args:
         folder: The folder of the program.
         imported: Top-level modules that nothing else brings; the project is a package too if it has one.
-        warn: Takes a warning.
 
     Raises:
-        SwarmletError: ``SWL-406``: uv cannot read it.
+        SwarmletError: ``SWL-406``: uv is missing, or cannot read it.
     """
     places = (folder, *folder.parents)
     lock = next(filter(Path.is_file, (place / "uv.lock" for place in places)), None)
     if lock is None:
         return None
     if (uv := _program()) is None:
-        warn(Tolerated.PYTHON_PACKAGES.note(f"{lock} is ignored, because uv is not on the PATH"))
-        return None
+        raise error(
+            Code.NO_PACKAGES, detail=f"{lock} names the packages, but uv is not on the PATH", hint=_GET_UV
+        )
     project = next((place for place in places if (place / "pyproject.toml").is_file()), lock.parent)
     homes = (project, project / "src")
     is_imported = any((home / name).is_dir() for home in homes for name in imported)
@@ -53,11 +49,11 @@ def of_project(
     return _export(uv, options, folder, lock)
 
 
-def of_script(script: Script, folder: Path, warn: Callable[[WarningText], None]) -> tuple[Locked, ...] | None:
+def of_script(script: Script, folder: Path) -> tuple[Locked, ...] | None:
     """Return the packages of a script that has a lock, or settings for uv; else ``None``.
 
     Raises:
-        SwarmletError: ``SWL-406``: they name sources, and uv is missing or fails.
+        SwarmletError: ``SWL-406``: uv is missing or fails.
     """
     path = (folder / script.path).absolute()
     lock = Path(f"{path}.lock")
@@ -68,17 +64,8 @@ def of_script(script: Script, folder: Path, warn: Callable[[WarningText], None])
         options = ("--script", str(path), *(["--frozen"] if has_lock else []))
         return _export(uv, options, path.parent, lock if has_lock else path)
     why = "uv is not on the PATH" if script.path else "uv cannot read the file"
-    if named := sorted(_SOURCES.intersection(script.for_uv)):
-        detail = f"the script sets its package sources in tool.uv.{named[0]}, but {why}"
-        raise error(
-            Code.NO_PACKAGES, detail=detail, hint="install uv, or specify the requirements explicitly"
-        )
-    warn(
-        Tolerated.PYTHON_PACKAGES.note(
-            f"{lock if has_lock else 'the tool.uv table of the script'} is ignored, because {why}"
-        )
-    )
-    return None
+    source = lock if has_lock else "the tool.uv table of the script"
+    raise error(Code.NO_PACKAGES, detail=f"{source} names the packages, but {why}", hint=_GET_UV)
 
 
 def build(package: Locked, into: Path) -> Path:

@@ -143,18 +143,12 @@ def loaded_own() -> list[str]:
     return [name for name in outside if name.partition(".")[0] not in {_CLIENT, *sys.stdlib_module_names}]
 
 
-def own_paths() -> list[Path]:
-    """Return the files and folders of the top-level ones among :func:`loaded_own`."""
-    tops = {name.partition(".")[0] for name in loaded_own()} - {"__main__"}
-    return [Path(os.path.normpath(path)) for top in sorted(tops) for path in _on_path(top)[:1]]
-
-
 class Loaded:
     """The modules that the program has imported, to notice a reload and a change of its packages."""
 
-    def __init__(self, paths: Iterable[str], packages: Collection[str] = ()) -> None:
-        """Watch the modules in some files and folders of its own, and the top-level ones of packages."""
-        tops = {path.partition("/")[0].removesuffix(".py") for path in paths} - {_CLIENT}
+    def __init__(self, own: Iterable[str], packages: Collection[str] = ()) -> None:
+        """Watch all modules below some top-level ones of its ``own``, and the top-level ones of packages."""
+        tops = {*own} - {_CLIENT}
         names = [name for name in [*sys.modules] if name.partition(".")[0] in tops] if tops else []
         self._specs = {name: _spec_of(name) for name in (*names, *sys.modules.keys() & packages)}
         watched = [path for path in sys.path if is_in_sites(Path(path))] if packages else []

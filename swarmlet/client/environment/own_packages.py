@@ -16,7 +16,6 @@ from swarmlet.client.environment import installed, package_cache
 from swarmlet.client.environment.installed_files import Files
 from swarmlet.client.uploads import Uploads
 from swarmlet.model.interpreter import Interpreter
-from swarmlet.model.warning_classes import Tolerated, WarningText
 
 #: The local part of a version that only names the hardware of a build, as PyTorch's do.
 _HARDWARE: Final = re.compile(r"\+(cpu|cu\d+|rocm|xpu)")
@@ -36,8 +35,8 @@ class OwnPackages:
 
     def __init__(self, uploads: Uploads) -> None:
         self._uploads = uploads
-        #: Where nodes get another build than the installed one.
-        self.warnings: list[WarningText] = []
+        #: Why nodes may get other code than the installed one, by the names of the packages.
+        self.doubts: dict[str, str] = {}
         self._files: dict[str, Files | None] = {}
         self._verdicts: dict[str, bool] = {}
 
@@ -98,11 +97,8 @@ class OwnPackages:
             return False
         is_other_build = files.version != version and bool(_HARDWARE.search(files.version))
         if is_other_build and not is_locked:
-            self.warnings.append(
-                Tolerated.PYTHON_PACKAGES.note(
-                    f"{name} has version {files.version} on this machine, but nodes get {version}; to use"
-                    " your build, add its index to pip's configuration"
-                )
+            self.doubts[name] = (
+                f"{name} has version {files.version} here, but pip's indexes have {version} for the nodes"
             )
         if is_other_build or not files.is_of_wheel:
             same, different = files.likeness(wheel)
@@ -115,27 +111,19 @@ class OwnPackages:
         return not is_locked and not self._is_same_release(files, pin, wheel)
 
     def _is_same_release(self, files: Files, pin: str, wheel: Path) -> bool:
-        """Return whether a wheel is the installed package for another platform; warn if that is uncertain."""
+        """Return whether a wheel is the installed package for another platform; note if that is uncertain."""
         name, version, _ = wheel_files.name_of(wheel.name)
         same, different = files.likeness(wheel)
         if files.version != version or len(different) > same or not files.has_description_of(wheel):
             return False
         here = None if files.is_built_here else pip.download_for_here(pin, self._uploads.temporary_folder())
         if here is not None and wheel_files.name_of(here.name).tags & files.tags:
-            if (is_published := files.is_exactly(here)) and different:
-                self.warnings.append(
-                    Tolerated.PYTHON_PACKAGES.note(
-                        f"nodes get {wheel.name}, in which {different[0]} differs from your installed copy"
-                    )
-                )
-            return is_published
+            return files.is_exactly(here)
         if files.is_direct or different or not same:
             return False
-        self.warnings.append(
-            Tolerated.PYTHON_PACKAGES.note(
-                f"your build of {name} is not compatible with all nodes, so they get {wheel.name} from pip's "
-                "index. Its Python files match yours, but its compiled code cannot be compared"
-            )
+        self.doubts[name] = (
+            f"your build of {name} does not run on all nodes, and its compiled code cannot be compared with"
+            f" that of {wheel.name} in pip's index"
         )
         return True
 

@@ -16,7 +16,6 @@ import msgspec
 
 from swarmlet.client.api import Api
 from swarmlet.model.digest import sha256_hex
-from swarmlet.model.warning_classes import WarningText
 from swarmlet.model.workload_requests import PackagesRequest
 from swarmlet.system import portable
 
@@ -25,11 +24,11 @@ _MOST: Final = 1000
 
 
 class Choice(msgspec.Struct, frozen=True):
-    """The packages for all nodes, the top-level modules in them, and the warnings that each run repeats."""
+    """The packages for all nodes, their top-level modules, and why some may differ from those here."""
 
     bundles: tuple[PackagesRequest, ...]
     modules: frozenset[str]
-    warnings: tuple[WarningText, ...] = ()
+    doubts: dict[str, str]
 
 
 def key_of(*inputs: object) -> str:

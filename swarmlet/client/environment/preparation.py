@@ -14,15 +14,15 @@ from msgspec.structs import replace
 
 from swarmlet.client.api import Api
 from swarmlet.client.deploy import python_builds, wheel_files
-from swarmlet.client.environment import imports, own_files, package_cache, plugins, requirement_sources
+from swarmlet.client.environment import imports, package_cache, places, plugins, requirement_sources
 from swarmlet.client.environment.package_cache import Choice
-from swarmlet.client.environment.script_needs import needs_of, warn_of_lacking
+from swarmlet.client.environment.script_needs import describe_packages, warn_of_lacking
 from swarmlet.client.reporter import Reporter
 from swarmlet.client.uploads import Local, Uploads, bring, look
-from swarmlet.errors import Code, SwarmletError
+from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.manifests.deploy_file.requirements import Locked, Requirements
+from swarmlet.model.names import few
 from swarmlet.model.uploads import InterpreterView
-from swarmlet.model.warning_classes import Tolerated
 from swarmlet.model.workload import Kind
 from swarmlet.model.workload_requests import PackagesRequest, SubmitRequest
 
@@ -43,24 +43,33 @@ class Environment(NamedTuple):
         requirements: Its packages.
         origin: Where they are named, in words.
         locked: Those of them that a lock names.
-        files: Its own modules.
+        named: Those of them that the user has listed.
+        files: Further files for its directory, such as the descriptions of its own packages.
         imported: The other top-level modules that it imports in any case.
         stamps: For each installed requirement, a digest that changes with its files.
+        own: The paths of its own top-level modules.
     """
 
     requirements: tuple[str, ...]
     origin: str
     locked: tuple[Locked, ...]
+    named: frozenset[str]
     files: tuple[Local, ...]
     imported: frozenset[str]
     stamps: Mapping[str, str] = MappingProxyType({})
+    own: Mapping[str, tuple[Path, ...]] = MappingProxyType({})
+
+    def list_import_folders(self) -> list[str]:
+        """Return the folders from which this program imports its own modules, in their order."""
+        holding = (os.path.normpath(path.parent) for paths in self.own.values() for path in paths)
+        return [*dict.fromkeys((*places.list_import_folders(), *holding))]
 
     def covers(self, other: Environment) -> bool:
         """Return whether this environment has all that another one has, in the same versions."""
         return self.has_files_of(other) and {*other.requirements} <= {*self.requirements}
 
     def has_files_of(self, other: Environment) -> bool:
-        """Return whether this environment has the own modules of another, and no other state of a package."""
+        """Return whether this environment has the files of another, and no other state of a package."""
         has_own = {file.request for file in other.files} <= {file.request for file in self.files}
         both = {*self.requirements} & {*other.requirements}
         return has_own and all(self.stamps.get(line) == other.stamps.get(line) for line in both)
@@ -85,7 +94,7 @@ def environment_of(
         reporter: Takes warnings.
 
     Raises:
-        SwarmletError: An own module or a list of requirements cannot be read.
+        SwarmletError: A list of requirements cannot be read.
     """
     modules = [*modules]
     needed = imports.resolve(modules)
@@ -95,8 +104,7 @@ def environment_of(
     distributions, stamps = _installed(source.requirements)
     if editable := _editable_modules(distributions) - needed.own.keys():
         needed = imports.resolve([*modules, *editable])._replace(sure=needed.sure)
-    files = (*own_files.packed(needed.own, reporter.warn), *own_files.described(needed.descriptions))
-    return Environment(*source, files, needed.sure, stamps)
+    return Environment(*source, describe_packages(needed), needed.sure, stamps, needed.own)
 
 
 def _installed(requirements: Sequence[str]) -> tuple[list[Distribution], dict[str, str]]:
@@ -138,28 +146,6 @@ def python_request(
     return request_of(api, {**fields, "kind": "python", "command": [*command]}, reporter)
 
 
-def with_needs_of(
-    api: Api, request: SubmitRequest, script: Path, fields: Mapping[str, Any], reporter: Reporter
-) -> SubmitRequest:
-    """Return the request for a script with the modules and packages that it imports, and upload them.
-
-    Raises:
-        SwarmletError: As :func:`prepare`.
-    """
-    taken, has_requirements = [file.path for file in request.files], "requirements" in fields
-    files, packages, imported = needs_of(
-        script, taken, reporter.warn, has_requirements=has_requirements, is_library=True
-    )
-    if packages is not None:  # their versions are known to have wheels only for this Python
-        version = str(fields.get("python_version", VERSION))
-        return prepare(api, request, Environment(*packages, files, imported), reporter, version).request
-    if not request.packages:
-        warn_of_lacking(imported, (), request.files, reporter.warn)
-    for file in files:
-        bring(api, file)
-    return replace(request, files=(*request.files, *(file.request for file in files)))
-
-
 def prepare(
     api: Api, request: SubmitRequest, environment: Environment, reporter: Reporter, version: str = VERSION
 ) -> Prepared:
@@ -187,6 +173,9 @@ def prepare(
         bring(api, file)
     asked = Requirements(environment.requirements, version, locked=environment.locked)
     choice = _with_installed(api, asked, nodes, reporter)
+    for name in sorted(choice.doubts.keys() - environment.named):
+        hint = f"to accept that, list {name} in  requirements;  or choose other nodes with  constraints"
+        raise error(Code.NO_PACKAGES, detail=choice.doubts[name], hint=hint)
     warn_of_lacking(environment.imported, choice.modules, request.files, reporter.warn)
     return Prepared(replace(request, packages=choice.bundles), nodes, choice.modules)
 
@@ -206,14 +195,12 @@ def _with_installed(
         except SwarmletError as failure:
             if failure.code != Code.NO_PACKAGES:
                 raise
-        choice = _with_own(api, asked, nodes, reporter)
-        reporter.warn(
-            Tolerated.PYTHON_PACKAGES.note(
-                "the requirements conflict with some installed versions of their dependencies, so pip chose "
-                "other versions"
-            )
+        _with_own(api, asked, nodes, reporter)  # a fault of the requirements themselves comes first
+        raise error(
+            Code.NO_PACKAGES,
+            detail=f"the requirements conflict with the installed version of one of {few(preferred, 8)}",
+            hint="install the requirements on this machine too, or list that package in  requirements",
         )
-        return choice
     return _with_own(api, asked, nodes, reporter)
 
 
@@ -225,8 +212,6 @@ def _with_own(api: Api, asked: Requirements, nodes: Sequence[InterpreterView], r
     is_same = asked.python_version == VERSION
     for_pip, wheels = own.split(asked.packages, is_locked=bool(asked.locked), is_same_python=is_same)
     choice = _chosen(api, asked._replace(packages=for_pip), nodes, reporter, own)
-    for warning in choice.warnings:
-        reporter.warn(warning)
     packed = [look(wheel, wheel.name) for wheel in wheels]
     for file in packed:
         bring(api, file)
@@ -239,7 +224,9 @@ def _with_own(api: Api, asked: Requirements, nodes: Sequence[InterpreterView], r
         return replace(bundle, files=(*others, *(file.request for file in packed)))
 
     return Choice(
-        tuple(map(joined, choice.bundles)), choice.modules.union(*map(wheel_files.modules_in, wheels))
+        tuple(map(joined, choice.bundles)),
+        choice.modules.union(*map(wheel_files.modules_in, wheels)),
+        choice.doubts,
     )
 
 
@@ -266,9 +253,7 @@ def _chosen(
     uploads = Uploads(".")
     bundles = for_nodes(nodes, asked, uploads, reporter.say, own)
     uploads.bring(api)
-    choice = Choice(
-        bundles, frozenset(modules_of(bundles, uploads)), tuple(dict.fromkeys(own.warnings if own else ()))
-    )
+    choice = Choice(bundles, frozenset(modules_of(bundles, uploads)), own.doubts if own else {})
     if is_fixed:
         package_cache.store(key, choice)
     return choice

@@ -9,21 +9,22 @@ from typing import Final, NamedTuple
 
 from swarmlet.client.deploy import uv_locks
 from swarmlet.client.deploy.wheel_files import normal_name
-from swarmlet.errors import usage_error
+from swarmlet.errors import Code, error, usage_error
 from swarmlet.manifests.deploy_file.requirements import Locked, Requirements, requirements_of
 from swarmlet.manifests.deploy_file.script_metadata import MOST_SCRIPT_BYTES, metadata
-from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
+from swarmlet.model.warning_classes import Harmless, WarningText
 
 #: The client is no package for nodes: where a module imports it, it travels as an own module.
 _CLIENT: Final = re.compile(r"swarmlet(?![\w.-])", re.IGNORECASE)
 
 
 class Source(NamedTuple):
-    """The requirements of a program, their origin in words, and those of them that a lock names."""
+    """The requirements of a program, their origin in words, and those that a lock or the user names."""
 
     requirements: tuple[str, ...]
     origin: str
     locked: tuple[Locked, ...] = ()
+    named: frozenset[str] = frozenset()
 
 
 def chosen(
@@ -43,28 +44,27 @@ def chosen(
         missing: The top-level modules that it imports, and that this Python does not have.
 
     Raises:
-        SwarmletError: ``SWL-400``: the script's block is faulty. ``SWL-406``: uv cannot read a lock.
+        SwarmletError: ``SWL-400``: the script's block is faulty. ``SWL-406``: uv cannot read a lock,
+            or this program runs with another version than the lock names.
     """
     if given is not None:
-        return Source(_pinned(given), "requirements")
+        return Source(_pinned(given), "requirements", named=frozenset(map(normal_name, given)))
     asked = None if script is None else _of_block(script, warn)
     if script is not None and asked is not None:
-        locked = asked.script and uv_locks.of_script(asked.script, Path(), warn)
+        locked = asked.script and uv_locks.of_script(asked.script, Path())
         origin = f"the script block of {script.name}"
         return (
-            Source(_pinned(asked.packages), origin)
+            Source(_pinned(asked.packages), origin, named=frozenset(map(normal_name, asked.packages)))
             if locked is None
-            else _with_imported(locked, origin, modules, warn)
+            else _with_imported(locked, origin, modules)
         )
-    return without_block(script.parent if script else Path.cwd(), modules, warn, missing)
+    return without_block(script.parent if script else Path.cwd(), modules, missing)
 
 
-def without_block(
-    folder: Path, modules: Collection[str], warn: Callable[[WarningText], None], missing: Collection[str]
-) -> Source:
+def without_block(folder: Path, modules: Collection[str], missing: Collection[str]) -> Source:
     """Return the packages of a program in ``folder`` that names none itself; else as :func:`chosen`."""
-    locked = uv_locks.of_project(folder, missing, warn)
-    return _with_imported(locked or (), "this environment" if locked is None else "uv.lock", modules, warn)
+    locked = uv_locks.of_project(folder, missing)
+    return _with_imported(locked or (), "this environment" if locked is None else "uv.lock", modules)
 
 
 def has_block(script: Path) -> bool:
@@ -75,9 +75,7 @@ def has_block(script: Path) -> bool:
         return True
 
 
-def _with_imported(
-    locked: tuple[Locked, ...], origin: str, modules: Collection[str], warn: Callable[[WarningText], None]
-) -> Source:
+def _with_imported(locked: tuple[Locked, ...], origin: str, modules: Collection[str]) -> Source:
     """Return the packages of a lock, and the installed ones that the code imports and the lock lacks."""
     lines = tuple(one.line for one in locked)
     if not modules:
@@ -89,11 +87,10 @@ def _with_imported(
     for name in named.intersection(imported):
         own = [one for one in locked if one.name == name]
         if not any(installed.satisfying(one._replace(marker="").line) for one in own):
-            warn(
-                Tolerated.PYTHON_PACKAGES.note(
-                    f"nodes get {name} {own[0].version} from {origin}, but this program runs with another"
-                    " version"
-                )
+            raise error(
+                Code.NO_PACKAGES,
+                detail=f"{origin} has {name} {own[0].version}, but this program runs with another version",
+                hint="run the program with  uv run,  or specify the requirements explicitly",
             )
     further = installed.pinned([name for name in imported if name not in named], with_loaded=True)
     return Source((*lines, *(line for line in further if normal_name(line) not in named)), origin, locked)

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from swarmlet.client.environment import imports
 
 _IN_CLASS: Final = ("LOAD_NAME", "LOAD_FROM_DICT_OR_GLOBALS")
+_ASSIGNING: Final = frozenset({"DELETE_ATTR", "DELETE_DEREF", "DELETE_GLOBAL", "STORE_ATTR", "STORE_GLOBAL"})
 _JUMPS: Final = frozenset({*dis.hasjrel, *dis.hasjabs})
 
 
@@ -96,6 +97,20 @@ def lookups_of(code: CodeType) -> Lookups:
     any_name = any({"eval", "exec", "globals"}.intersection(_named(one, "LOAD_GLOBAL")) for one in codes)
     return Lookups(
         frozenset(names), any_name, any("__subclasses__" in one.co_names for one in codes), expressions
+    )
+
+
+@functools.lru_cache(maxsize=1024)
+def may_assign(code: CodeType) -> bool:
+    """Return whether the code of a function may assign more than its local variables."""
+    codes = [*codes_in(code)]
+    steps = {step.opname for one in codes for step in dis.get_instructions(one)}
+    enclosed = {name for one in codes for name in _named(one, "STORE_DEREF")}.intersection(code.co_freevars)
+    return bool(
+        enclosed
+        or steps & _ASSIGNING
+        or lookups_of(code).any_name
+        or any("setattr" in one.co_names for one in codes)
     )
 
 

@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from swarmlet.client.environment.project import Project
 from swarmlet.client.functions.outcomes import death_of
 from swarmlet.client.functions.pickling import Function
 from swarmlet.client.functions.pieces import Pickled, Sent
@@ -43,10 +44,11 @@ class DiedError(ConnectionError):
 
 @dataclass
 class _Process:
-    """The process of a session on a worker, with its pieces and its function."""
+    """The process of a session on a worker, with its pieces, its function and its output folders."""
 
     pieces: Sent
     function: Function | None = None
+    folders: tuple[str, ...] = ()
 
 
 class _Socket(io.RawIOBase):
@@ -72,7 +74,9 @@ class _Socket(io.RawIOBase):
 class Connection:
     """Sends calls to a worker, and shows what they print. All methods raise ``OSError`` when it is lost."""
 
-    def __init__(self, joined: Joined, node: str, show: Callable[[str, bool], None]) -> None:
+    def __init__(
+        self, joined: Joined, node: str, project: Project, show: Callable[[str, bool], None]
+    ) -> None:
         """Take a connection to a worker on ``node``; ``show`` gets lines, and whether they are errors."""
         self._socket = joined[0]
         self._socket.settimeout(_SILENCE_S)
@@ -80,6 +84,8 @@ class Connection:
         self._stream = io.BufferedRWPair(raw, raw, _PIECE)  # type: ignore[type-var]
         self._node = node
         self._show = show
+        #: The project, and the version of it that the worker has.
+        self._project, self._version = project, 0
         #: The pieces of the process that forks the others, and those by their sessions; the last one serves.
         self._inherited = Sent()
         self._processes: dict[Session, _Process] = {}
@@ -94,6 +100,19 @@ class Connection:
     def add_packages(self, body: bytes) -> None:
         """Send further packages, before the first session."""
         wire.send(self._stream, Kind.PACKAGES, [body])
+
+    def send_project(self, since_s: float) -> None:
+        """Give the worker all changes of the project before a monotonic time; raise as ``Project`` does."""
+        self._project.refresh(since_s)
+        self._version, batches = self._project.read_changes(self._version)
+        for batch in batches:
+            wire.send(self._stream, Kind.CHANGES, [batch])
+
+    def prepare_outputs(self, folders: tuple[str, ...]) -> None:
+        """Let the calls of the chosen process find these folders in the outputs."""
+        if (process := next(reversed(self._processes.values()))).folders != folders:
+            wire.send(self._stream, Kind.OUTPUTS, [json.dumps(folders).encode()])
+            process.folders = folders
 
     def choose(
         self, session: Session, first: Iterable[Function], waiting: Collection[Session], *, is_json: bool
@@ -179,7 +198,7 @@ class Connection:
         if kind == Kind.DIED:
             raise DiedError(death_of(int(body) if re.fullmatch(rb"-?\d{1,3}", body) else 1))
         if kind == Kind.FINDINGS and self._processes:
-            next(reversed(self._processes)).differences.check(body)
+            next(reversed(self._processes)).differences.check(body, self._project)
         if kind in self._begun:
             self._print(kind, body)
         return body if kind == Kind.RESULTS else None

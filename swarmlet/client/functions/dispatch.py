@@ -1,7 +1,7 @@
 """Decides which calls a worker gets next, and what becomes of those of a lost one. Pure.
 
 Workers ask for calls when they are idle, so a fast one gets more. A chunk doubles while its calls are short.
-When nothing waits, a fast worker repeats the calls of a ``map`` that a node holds which was measured as slow.
+On request, an idle worker repeats the calls that a node holds which was measured as slow.
 """
 
 from __future__ import annotations
@@ -42,6 +42,7 @@ class Job:
         node: The only node for its calls; empty for any.
         session: The ``map`` or executor that it belongs to.
         repeats: Whether calls that a slow node holds may be repeated.
+        folders: The folders that its calls find in the outputs.
         is_paused: Whether new calls wait, as too many results are not taken yet.
         waiting: The calls that no worker has.
         spent: What each node has finished.
@@ -51,7 +52,8 @@ class Job:
     retries: int
     node: str = ""
     session: Any = None
-    repeats: bool = True
+    repeats: bool = False
+    folders: tuple[str, ...] = ()
     is_paused: bool = False
     waiting: deque[Call] = field(default_factory=deque)
     spent: dict[str, Spent] = field(default_factory=dict)
@@ -190,7 +192,8 @@ class Dispatcher:
         for call in reversed(calls):
             if not call.is_done and not call.holders:
                 call.job.waiting.appendleft(call)
-                self._jobs[call.job] = None
+                if call.job not in self._jobs:  # it was submitted before those that wait
+                    self._jobs = {call.job: None} | self._jobs
 
     def _waiting_for(self, worker: Worker) -> list[Call]:
         chunk, emptied = list[Call](), []
@@ -228,7 +231,7 @@ class Dispatcher:
         for holder in self._busy:
             job = holder.chunk[0].job
             own = job.pace(worker.node)
-            if own is None or not (job.repeats and job.retries and job.is_slow(holder.node, own)):
+            if own is None or not (job.repeats and job.is_slow(holder.node, own)):
                 continue
             if now - holder.since > max(_OVERDUE_S, _OVERDUE_TIMES * own * len(holder.chunk)):
                 calls = [call for call in holder.chunk if call.holders == 1 and not call.is_done]

@@ -36,8 +36,8 @@ def each(
     began, session = time.monotonic(), Session(options, keeps_zone=True)
     function = function_of(work, session.notes)
     environment = environment_of(function.modules, options.requirements, pools.reporter)
-    session.note_modules(environment)
-    prepared = worker_request(pools.api, options, environment, Mode.DAEMON, pools.reporter)
+    session = session.renew(environment)
+    prepared, project = worker_request(pools.api, options, environment, Mode.DAEMON, pools.reporter)
     names = {name for group in prepared.nodes for name in group.nodes}
     states = {node.name: node.state for node in pools.api.nodes.list().items if node.name in names}
     results: dict[str, Any] = {
@@ -52,12 +52,15 @@ def each(
     session.notes.originals.update(function.originals)
     calls = [
         Call(
-            Job(function, 0, name, session), function.name, arguments.pickled(), partial(_put, arrived, name)
+            Job(function, 0, name, session, folders=session.outputs.list_folders()),
+            function.name,
+            arguments.pickled(),
+            partial(_put, arrived, name),
         )
         for name in states.keys() - results.keys()
     ]
     if calls:
-        with contextlib.closing(Pool(pools.api, prepared, options, environment, 1)) as pool:
+        with contextlib.closing(Pool(pools.api, (prepared, project), options, environment, 1)) as pool:
             pool.on_full = pools.close_idle
             if not pool.add(calls) and pool.failure:
                 raise pool.failure

@@ -81,6 +81,8 @@ class SwarmExecutor(futures.Executor):
         until, rows = None if timeout is None else time.monotonic() + timeout, zip(*iterables, strict=False)
         with python_errors():
             function = function_of(fn, self._submitter.session.notes)
+        if not self._open:
+            self._submitter.session.outputs.forget()
         submitted = map(
             partial(self._submit_rows, function), iter(lambda: [*itertools.islice(rows, chunksize)], [])
         )

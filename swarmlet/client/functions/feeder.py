@@ -44,7 +44,7 @@ class Feeder:
         failure: Why the thread could not queue a call.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913 - the parts of a map
         self,
         submitter: Submitter,
         function: Function,
@@ -52,8 +52,13 @@ class Feeder:
         arrivals: Arrivals,
         *,
         star: bool,
+        is_lenient: bool,
     ) -> None:
-        """With ``star`` each input has the arguments of a call."""
+        """With ``star`` each input has the arguments of a call.
+
+        An input that cannot be sent fails all calls, unless the map ``is_lenient``.
+        """
+        self._is_lenient = is_lenient
         self._submitter, self._function, self._arrivals, self._star = submitter, function, arrivals, star
         self._expected = operator.length_hint(inputs)
         self._inputs = iter(inputs)
@@ -81,7 +86,7 @@ class Feeder:
         """Queue a group of inputs that are at hand, and further ones until the outcome ``until`` arrives."""
         while not (self._has_thread or self.is_over) and self._arrivals.has_room():
             self._queue(_GROUP)
-            if self._arrivals.has(until):
+            if self._arrivals.returned and self._arrivals.has(until):  # no result precedes a failure to send
                 return
 
     def close(self) -> None:
@@ -142,6 +147,8 @@ class Feeder:
         try:
             arguments = arguments_of(subject, args, {}, self._submitter.session.notes)
         except SwarmletError as failure:
+            if not self._is_lenient:
+                raise
             arrivals.expect(0)
             arrivals.add(number, 0, Outcome(failure=failure))
             return {}

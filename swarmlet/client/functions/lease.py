@@ -21,10 +21,12 @@ from swarmlet.model.workload_requests import SubmitRequest
 
 #: Seconds after which the coordinator stops the workload of a client that is gone.
 LEASE_S: Final = 30.0
+#: Seconds without the coordinator after which a program gives up.
+PATIENCE_S: Final = 15 * 60.0
 #: Seconds between renewals: while all replicas run, at most while some do not, and at first.
 _STEADY_S, _WAITING_S, _FIRST_S = 3.0, 0.5, 0.01
 #: The part of the time since a change after which the next look follows.
-_PATIENCE: Final = 0.1
+_LOOK_SHARE: Final = 0.1
 
 
 class LeasedWorkload:
@@ -38,6 +40,7 @@ class LeasedWorkload:
     Attributes:
         view: The workload at the last renewal.
         failure: Why renewals have ended: a refusal, or a coordinator that stays away.
+        is_cut_off: Whether the last try has not reached the coordinator.
         has_lapsed: Whether the cluster stopped the workload because this program was asleep or cut off.
     """
 
@@ -50,7 +53,7 @@ class LeasedWorkload:
         self._is_stopped, self._stopping = False, threading.RLock()
         self._process = os.getpid()
         self.failure: SwarmletError | None = None
-        self.has_lapsed = False
+        self.is_cut_off = self.has_lapsed = False
         self.view = api.workloads.submit(replace(request, lease_s=LEASE_S))
         atexit.register(self.stop)
 
@@ -98,10 +101,11 @@ class LeasedWorkload:
             except SwarmletError as failure:
                 failing = failing or time.monotonic()
                 is_passing = failure.code in {*AWAY, Code.COORDINATOR_LOST}
-                self.failure = None if is_passing and time.monotonic() - failing < LEASE_S else failure
+                self.failure = None if is_passing and time.monotonic() - failing < PATIENCE_S else failure
             else:
                 self.has_lapsed = time.time() - renewed > LEASE_S and view.state is not WorkloadState.RUNNING
                 self.view, renewed, failing = view, began, None
+            self.is_cut_off = failing is not None
             self._on_renewal()
             if self._wake.wait(_pause(self.view, time.monotonic() - changed)):
                 self._wake.clear()
@@ -110,4 +114,4 @@ class LeasedWorkload:
 
 def _pause(view: WorkloadView, unchanged_s: float) -> float:
     longest = _STEADY_S if view.running and view.state is not WorkloadState.STARTING else _WAITING_S
-    return min(longest, max(_FIRST_S, unchanged_s * _PATIENCE))
+    return min(longest, max(_FIRST_S, unchanged_s * _LOOK_SHARE))

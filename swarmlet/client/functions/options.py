@@ -6,10 +6,11 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from swarmlet.client.arguments import AnyPath, as_lines
+from swarmlet.client.environment.places import Places, ProjectPaths, find_places, list_words, split_files
+from swarmlet.client.environment.preparation import main_file
 from swarmlet.client.functions.bytecode import Assigned, assigned_by
 from swarmlet.client.functions.pickler import Notes
 from swarmlet.client.functions.pickling import Function, function_of
-from swarmlet.client.functions.places import Places, places_of
 from swarmlet.client.keywords import WorkerFields
 from swarmlet.config.parse import near_miss
 from swarmlet.errors import usage_error
@@ -37,7 +38,7 @@ class WorkerOptions(NamedTuple):
         is_json: Whether nothing that they send is unpickled.
         fields: Fields of a deploy file.
         assigned: The globals that the initializer assigns.
-        places: The paths of this machine that they have.
+        places: Where the program is, with its ``files`` and ``outputs``.
         is_executor: Whether they are for an executor.
     """
 
@@ -59,6 +60,19 @@ class WorkerOptions(NamedTuple):
         return self == other._replace(is_executor=self.is_executor, requirements=self.requirements)
 
 
+def take_places(fields: Mapping[str, Any]) -> tuple[Places, dict[str, Any]]:
+    """Return the places of this program, and the fields that are left for a request.
+
+    Raises:
+        SwarmletError: ``SWL-400``: a path in ``files`` or ``outputs`` is wrong.
+    """
+    named, moved = split_files(fields.get("files"))
+    places = find_places(main_file(), named, list_words(fields.get("outputs")))
+    places.refuse_unfit_outputs()
+    left = {**fields, "files": moved, "outputs": None}
+    return places, {name: value for name, value in left.items() if value is not None}
+
+
 def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods
     method: str,
     workers: int | None,
@@ -77,6 +91,7 @@ def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods
             "initializer",
             "ordered",
             "progress",
+            "repeat_slow",
             "requirements",
             "results",
             "retries",
@@ -89,7 +104,8 @@ def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods
         )
     if workers is not None and workers > MOST_WORKERS:
         raise usage_error(f"{workers} workers are too many", f"use at most {MOST_WORKERS}")
-    notes = Notes(assigned=assigned_by(initializer), places=places_of(fields.get("files")))
+    places, fields = take_places(fields)
+    notes = Notes(ProjectPaths(places), assigned_by(initializer))
     first = None if initializer is None else function_of(initializer, notes, is_initializer=True)
     return WorkerOptions(
         workers,
@@ -98,6 +114,6 @@ def worker_options(  # noqa: PLR0913, PLR0917 - the arguments of the methods
         results == "json",
         fields,
         notes.assigned,
-        notes.places,
+        places,
         method == "executor",
     )

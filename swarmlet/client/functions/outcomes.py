@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 from swarmlet.client.environment import imports
 from swarmlet.client.exceptions import RemoteTracebackError
 from swarmlet.client.functions import worker_archive
+from swarmlet.client.functions.outputs import Outputs
 from swarmlet.client.functions.worker import watch, wire
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.causes import Cause, CauseKind, Why
@@ -36,17 +37,20 @@ _IN_PARTS: Final = (
 _INSTEAD: Final = {
     str(wire.TooLargeError()): _IN_PARTS,
     wire.OUT_OF_MEMORY: _IN_PARTS,
+    wire.OUTPUTS_TOO_LARGE: _IN_PARTS,
+    wire.STILL_OPEN: "close the file before the function returns",
     wire.NOT_AWAITED: "pass a function that runs the coroutine, such as  lambda x: asyncio.run(FUNCTION(x))",
     wire.NOT_RUN: "return a list, or pass  lambda x: list(FUNCTION(x))",
 }
 
 
 class Source(NamedTuple):
-    """The node of outcomes, this program's objects by their tokens, and whether outcomes are JSON."""
+    """The node of outcomes, this program's objects by their tokens, and where their files go."""
 
     node: str
     originals: Mapping[Hashable, object]
     is_json: bool
+    outputs: Outputs
 
 
 class _Loader(pickle.Unpickler):
@@ -55,6 +59,10 @@ class _Loader(pickle.Unpickler):
     def __init__(self, body: memoryview, source: Source) -> None:
         super().__init__(wire.joined([body]))
         self._originals = source.originals
+
+    def persistent_load(self, path: bytes) -> str:
+        """Return a text that had paths of the worker's project, with those of this machine."""
+        return path.decode(errors="surrogatepass")
 
     def find_class(self, module: str, name: str) -> Any:
         """Return a function or class by its name."""
@@ -73,6 +81,10 @@ class Outcome(NamedTuple):
 def decode(kind: int, body: memoryview, subject: str, source: Source) -> Outcome:
     """Return the outcome of the call ``subject``; of JSON nothing is unpickled."""
     try:
+        if kind == wire.Kind.FILES:
+            *files, (kind, body) = wire.split(body)
+            if fault := source.outputs.write([data for _, data in files], subject, source.node):
+                return Outcome(failure=fault)
         if kind == wire.Kind.VALUE:
             value = json.loads(bytes(body)) if source.is_json else _Loader(body, source).load()
             return Outcome(value, size=len(body))
@@ -86,8 +98,10 @@ def decode(kind: int, body: memoryview, subject: str, source: Source) -> Outcome
         if source.is_json
         else "return plain data"
     )
-    fields = {"subject": subject, "node": source.node, "detail": detail, "hint": _INSTEAD.get(detail, hint)}
-    return Outcome(failure=error(Code.RESULT_NOT_SENT, **fields))
+    hint = next((way for reason, way in _INSTEAD.items() if detail.endswith(reason)), hint)
+    return Outcome(
+        failure=error(Code.RESULT_NOT_SENT, subject=subject, node=source.node, detail=detail, hint=hint)
+    )
 
 
 def _exception(body: memoryview, subject: str, source: Source) -> Exception:

@@ -1,6 +1,6 @@
 """Pickles values for ``worker/definitions.py``, and notes which modules the nodes need to load them.
 
-cloudpickle takes the functions and classes of the program apart. This adds their tokens and versions, and
+cloudpickle takes the functions and classes of the program apart. This adds their tokens, and
 covers what cloudpickle would send as a name that means nothing on a node.
 """
 
@@ -9,29 +9,28 @@ from __future__ import annotations
 import enum
 import functools
 import importlib
-import itertools
 import marshal
 import operator
 import os
+import pickle
 import sys
 import typing
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
-from pathlib import Path, PurePath
-from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType, SimpleNamespace
+from pathlib import Path
+from types import BuiltinFunctionType, CellType, CodeType, FunctionType, MethodType, ModuleType, NoneType
 from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 import cloudpickle
 
 from swarmlet.client.environment import plugins
+from swarmlet.client.environment.places import Places, ProjectPaths
 from swarmlet.client.functions import bytecode, registries, text_lookups
 from swarmlet.client.functions.pieces import Writer
-from swarmlet.client.functions.places import Places, parts_of
 from swarmlet.client.functions.worker import definitions, wire
 from swarmlet.client.functions.worker.definitions import MAIN
-from swarmlet.client.log_reporter import logger
-from swarmlet.model.digest import sha256
+from swarmlet.client.functions.worker.project import to_tree
 
 #: The generators behind ``random.random`` and ``numpy.random.rand``, by their classes. Each worker uses its
 #: own: copies would all draw the same numbers.
@@ -46,6 +45,13 @@ _SMALL_BYTES: Final = 10**6
 #: What the new member of an enumeration has already.
 _OF_MEMBERS: Final = frozenset({"__objclass__", "_name_", "_sort_order_", "_value_", "_inverted_"})
 
+#: Values without an identity that matters, and definitions, which have tokens.
+_UNSHARED: Final = (
+    NoneType, int, float, str, bytes, tuple, frozenset, pickle.PickleBuffer,
+    type, FunctionType, BuiltinFunctionType, MethodType, ModuleType, CodeType, CellType,
+)  # fmt: skip
+_PATH: Final = type(Path())
+
 #: The objects of a pickle by their ids, each with its number there.
 Seen = Mapping[int, tuple[int, object]]
 
@@ -55,25 +61,17 @@ class Notes:
     """What is known and found while the values of one session are pickled.
 
     Attributes:
-        has_versions: Whether workers take what the program changes during the session, as for an executor.
+        paths: Tells the paths of the project from other texts.
         assigned: The globals that the initializer assigns.
-        places: The paths of this machine that workers have.
-        of_initializer: The objects that workers get with the initializer.
-        warned: Gets the variables that name a path which workers lack.
-        sent: Gets the names of the script's globals that travel.
-        inputs: Counts the inputs.
+        of_initializer: The objects that workers get with the initializer; ``None`` while that is pickled.
         modules: Gets the modules that the pickles refer to, or that their code imports.
         registered: What the script has registered in its modules, for each set of needed modules.
         originals: Gets the functions, classes and namespaces that travel, by their tokens.
     """
 
-    has_versions: bool = False
+    paths: ProjectPaths = field(default_factory=lambda: ProjectPaths(Places()))
     assigned: bytecode.Assigned = bytecode.Assigned()  # noqa: RUF009 - it cannot change
-    places: Places = Places()  # noqa: RUF009 - likewise
-    of_initializer: Seen = field(default_factory=dict)
-    warned: set[str] = field(default_factory=set)
-    sent: set[str] = field(default_factory=set)
-    inputs: Iterator[int] = field(default_factory=itertools.count)
+    of_initializer: Seen | None = field(default_factory=dict)
     modules: set[str] = field(default_factory=set)
     registered: dict[frozenset[str], list[registries.Registered]] = field(default_factory=dict)
     originals: dict[Hashable, object] = field(default_factory=dict)
@@ -118,33 +116,24 @@ class _Values(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
         return super().reducer_override(value)
 
 
-class _Versions(_Values):
-    """Pickles a value without the globals of functions and the content of classes, which have versions."""
-
-    def reducer_override(self, value: Any) -> Any:
-        """Return what counts for the version of a value."""
-        reduced = super().reducer_override(value)
-        if isinstance(value, type | FunctionType) and _is_taken_apart(reduced):
-            if isinstance(value, type):
-                return int, (id(value),)
-            reduced[2][1]["__globals__"] = {}
-        return reduced
-
-
 class Pickler(_Values):
     """Pickles values for workers."""
 
     def __init__(self, file: Writer, notes: Notes) -> None:
         super().__init__(file)
         self._notes = notes
-        self._versions: dict[int, tuple[bytes, object]] = {}
+        self._sought = file.sought
+        #: The hits of the file that are in code, which has the name of its source file.
+        self.hits_in_code = 0
 
     def reducer_override(self, value: Any) -> Any:
         """Note the modules of a value, and return how it is rebuilt."""
-        if self._notes.places.listed and isinstance(value, Path) and (moved := self._moved(value)):
-            return moved.__reduce__()
+        if type(value) is _PATH:  # as one text, which can be translated, and without the class of Windows
+            return Path, (str(value) if value.is_absolute() else value.as_posix(),)
         reduced = super().reducer_override(value)
-        if isinstance(value, ModuleType):
+        if isinstance(value, CodeType):
+            self.hits_in_code += sum(map(reduced[1][0].count, self._sought))
+        elif isinstance(value, ModuleType):
             self._need(value.__name__)
         elif isinstance(value, type | FunctionType) and _is_taken_apart(reduced):
             return self._definition(
@@ -157,24 +146,6 @@ class Pickler(_Values):
                 self._need(named.__module__ if callable(named) and is_importable(named) else "")
         return reduced
 
-    def dump_function(self, function: object, registered: Iterable[registries.Registered]) -> None:
-        """Pickle a function, after what the script has registered in its modules."""
-        self.dump(_Call(definitions.registered, ([*map(tuple, registered)], function)))
-
-    def _moved(self, path: PurePath) -> _Call | None:
-        """Return what makes the path on a worker for one of this machine, if the worker has it."""
-        if (parts := self._notes.places.split(path)) is None:
-            return None
-        self._notes.originals[str(parts[0])] = parts[0]
-        return _Call(definitions.path_in, (str(parts[0]), parts[1]))
-
-    def _as_path(self, name: str, value: object) -> object:
-        """Return a global for a worker, and warn if it is a path of this machine that stays here."""
-        if type(value) is str and os.path.isabs(value) and (moved := self._moved(PurePath(value))):  # noqa: PTH117 - any text
-            return _Call(str.format, ("{}/" if value.endswith(("/", os.sep)) else "{}", moved))
-        warn_of_paths(name, value, self._notes)
-        return value
-
     def _need(self, module: str) -> None:
         if module not in {"", __name__, definitions.__name__} and module.partition(".")[0] != "cloudpickle":
             self._notes.modules.add(module)
@@ -182,22 +153,16 @@ class Pickler(_Values):
     def _definition(self, value: type | FunctionType, reduced: tuple[Any, ...]) -> tuple[object, ...]:
         """Return the reduction of a function or class of the program, from that of cloudpickle."""
         make, arguments, state, _, _, set_state = reduced
-        variables, token = dict[str, tuple[bytes, object]](), (id(value), 0)
+        variables, token = dict[str, object](), (id(value), 0)
         if isinstance(value, FunctionType):
             arguments = (arguments[0], self._namespace(value, arguments[1]), *arguments[2:])
             variables, state[1]["__globals__"] = self._variables(value, state[1]["__globals__"]), {}
             token = (id(value), hash(value.__code__))
-        warn_of_paths(value.__name__, parts_of(value), self._notes)
-        version = b""
         if isinstance(value, type) or is_importable(value):  # other functions are values, as closures are
             self._notes.originals[token] = value
             name = value.__qualname__ if _attribute(MAIN, value.__qualname__) is value else ""
-            make, arguments, version = (
-                definitions.define,
-                (token, name, make, arguments),
-                self._version(state),
-            )
-        return make, arguments, (set_state, state, version, variables), None, None, definitions.fill
+            make, arguments = definitions.define, (token, name, make, arguments)
+        return make, arguments, (set_state, state, variables), None, None, definitions.fill
 
     def _namespace(self, function: FunctionType, attributes: dict[str, object]) -> _Call:
         own = function.__globals__
@@ -206,10 +171,10 @@ class Pickler(_Values):
         token = MAIN if own is _attribute(MAIN, "__dict__") else id(own)
         self._notes.originals[token] = own
         self._need((own.get("__package__") or "") if token == MAIN else "")  # it runs by  python -m
-        return _Call(definitions.namespace, (token, attributes))
+        return _Call(definitions.namespace, (token, {} if token == MAIN else attributes))
 
-    def _variables(self, function: FunctionType, used: dict[str, object]) -> dict[str, tuple[bytes, object]]:
-        """Return the version and the value of each global of a function that a worker needs."""
+    def _variables(self, function: FunctionType, used: dict[str, object]) -> dict[str, object]:
+        """Return the globals of a function that a worker needs."""
         assigned, own, lookups = (
             self._notes.assigned,
             function.__globals__,
@@ -220,8 +185,7 @@ class Pickler(_Values):
         }
         if own is _attribute(MAIN, "__dict__"):
             used.pop("__file__", None)  # a worker has its own
-            known = self._notes.sent if self._notes.has_versions else ()
-            named = sorted(text_lookups.names_for(function, used.values(), known) - used.keys())
+            named = sorted(text_lookups.names_for(function, used.values()) - used.keys())
             used |= {name: own[name] for name in named if can_send(own[name])}
             wanted = {*map(id, registries.subclasses() if lookups.subclasses else ())}
             for name, value in [*own.items()] if lookups.any_name or wanted else ():
@@ -229,51 +193,32 @@ class Pickler(_Values):
                     value, _SMALL_BYTES
                 ):
                     used.setdefault(name, value)
-            self._notes.sent.update(used)
         for name in used.keys() & assigned.maybe if id(function.__globals__) == assigned.namespace else ():
-            if not can_send(used[name], _SMALL_BYTES if name in assigned.surely else wire.MOST_BYTES):
+            if self._notes.of_initializer is not None:
+                del used[name]
+            elif not can_send(used[name], _SMALL_BYTES if name in assigned.surely else wire.MOST_BYTES):
                 used[name] = None
-        return {name: (self._version(value), self._as_path(name, value)) for name, value in used.items()}
+        return used
 
-    def _version(self, value: object) -> bytes:
-        if not self._notes.has_versions:
-            return b""
-        if id(value) not in self._versions:
-            digest = sha256()
-            _Versions(SimpleNamespace(write=lambda data: digest.update(_raw(data)))).dump(value)
-            self._versions[id(value)] = digest.digest()[: wire.NAME_BYTES], value  # keeps its id taken
-        return self._versions[id(value)][0]
+    def list_objects(self) -> Seen:
+        """Return the objects in the pickle that later ones may refer to."""
+        return {key: one for key, one in self.memo.copy().items() if not issubclass(type(one[1]), _UNSHARED)}
 
 
-class _Carried(_Versions):
-    """Pickles the data of a callable, without the defaults of the script's functions."""
+class ReferringPickler(Pickler):
+    """Also translates the paths of the project, and names the objects of the initializer; that is slower."""
 
-    def reducer_override(self, value: Any) -> Any:
-        """Return how a value is rebuilt."""
-        is_named = isinstance(value, FunctionType) and registries.is_of_script(value) and is_importable(value)
-        return (int, ()) if is_named else super().reducer_override(value)
-
-
-def carried_by(function: object) -> Seen:
-    """Return the objects that a ``partial``, a method or another callable object has."""
-    (pickler := _Carried(SimpleNamespace(write=id))).dump(function)
-    return dict(pickler.memo.copy())
+    def persistent_id(self, value: Any) -> int | bytes | None:
+        """Return a path below a worker's tree, or the number of an object in the initializer's pickle."""
+        if type(value) is str:
+            return to_tree(value).encode(errors="surrogatepass") if self._notes.paths.has(value) else None
+        shared = self._notes.of_initializer
+        return shared[id(value)][0] if shared and id(value) in shared else None
 
 
-def warn_of_paths(name: str, value: object, notes: Notes) -> None:
-    """Warn once if a value is or has a path of the project that leads nowhere on the workers."""
-    if name in notes.warned or (path := notes.places.lost_path(value)) is None:
-        return
-    notes.warned.add(name)
-    is_listed = notes.places.split(PurePath(path))
-    way = (
-        "use a relative path or a pathlib.Path"
-        if is_listed
-        else "list the files that the nodes need in  files=[...]"
-    )
-    logger.warning(
-        "%s %s %s, which does not exist on the nodes: %s", name, "is" if path is value else "has", path, way
-    )
+def with_registered(function: object, registered: Iterable[registries.Registered]) -> object:
+    """Return what is unpickled as a function, after what the script has registered in its modules."""
+    return _Call(definitions.registered, ([*map(tuple, registered)], function))
 
 
 def can_send(value: object, most_bytes: int = wire.MOST_BYTES) -> bool:
@@ -374,10 +319,6 @@ def _reduced_alias(alias: Any) -> tuple[object, ...]:
         value = Any
     arguments = (alias.__name__, parameters and f"[{parameters}]")
     return definitions.alias, arguments, (value,), None, None, definitions.set_alias
-
-
-def _raw(data: Any) -> Any:
-    return data.raw() if hasattr(data, "raw") else data
 
 
 def _attribute(module: str, name: str) -> object:

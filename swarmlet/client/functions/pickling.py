@@ -6,21 +6,25 @@ import contextlib
 import inspect
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
-from types import BuiltinFunctionType, FunctionType, ModuleType
+from types import FunctionType
 from typing import Any, Final
 
 from swarmlet.client.functions import registries
 from swarmlet.client.functions.bytecode import unwrapped
-from swarmlet.client.functions.pickler import Notes, Pickler, Seen, can_send, carried_by, warn_of_paths
+from swarmlet.client.functions.constants import is_constant
+from swarmlet.client.functions.pickler import (
+    Notes,
+    Pickler,
+    ReferringPickler,
+    Seen,
+    can_send,
+    with_registered,
+)
 from swarmlet.client.functions.pieces import Pickled, Writer
-from swarmlet.client.functions.shared_objects import SharingPickler, objects_of
 from swarmlet.client.functions.worker import wire
 from swarmlet.client.functions.worker.wire import Form
 from swarmlet.errors import Code, SwarmletError, error
 
-#: The inputs of a session that are searched for paths; that takes longer than a short call.
-_SEARCHED_INPUTS: Final = 20
 _INSTEAD_OF_LARGE: Final = (
     "send the data in parts, or save it to a file, list the file in  files=[...]  and pass the file name"
 )
@@ -34,7 +38,7 @@ class Function:
         name: Its name in messages.
         pickled: Its pickle.
         modules: The modules that it needs.
-        is_fresh: Whether each call gets a new copy: it has data, which an executor sends as an argument.
+        is_fresh: Whether each call gets a new copy: a call could change it or its variables.
         originals: As in :class:`Notes`.
         objects: For an initializer, the objects that functions share with it.
     """
@@ -55,18 +59,16 @@ def function_of(
     Raises:
         SwarmletError: ``SWL-595``, with the variable that cannot be pickled.
     """
-    name, file = name_of(function), Writer()
-    own = Notes() if notes is None else replace(notes, modules=set(), originals={})
-    warn_of_paths(name, function, own)
+    name, own = name_of(function), replace(notes or Notes(), modules=set(), originals={})
+    own.of_initializer = None if is_initializer else own.of_initializer
     try:
-        make: Callable[[Writer, Notes], Pickler] = Pickler
-        if own.has_versions or own.of_initializer:
-            make = partial(SharingPickler, copied=() if _is_plain(function) else carried_by(function))
-        (pickler := make(file, own)).dump(function)
+        file, pickler = _dump([function], own, is_referring=bool(own.of_initializer))
         if (needed := frozenset(own.modules)) not in own.registered:
-            own.registered[needed] = [one for one in registries.in_own_modules(needed) if can_send(one.added)]
-        if own.registered[needed]:
-            (pickler := make(file := Writer(), own)).dump_function(function, own.registered[needed])
+            own.registered[needed] = registries.in_own_modules(needed)
+        if registered := own.registered[needed]:
+            file, pickler = _dump(
+                [with_registered(function, registered)], own, is_referring=bool(own.of_initializer)
+            )
     except Exception as failure:
         used = (item for item in _variables(function).items() if item[0] not in own.assigned.maybe)
         culprit = next((one for one, value in used if not can_send(value)), "")
@@ -76,8 +78,8 @@ def function_of(
         raise _not_sent(
             f"the {'initializer' if is_initializer else 'function'} {name}", failure, prefix, hint
         ) from failure
-    is_fresh = own.has_versions and not _is_plain(function)
-    objects = objects_of(pickler) if is_initializer else {}
+    is_fresh = bool(registered) or not is_constant(function, own)
+    objects = pickler.list_objects() if is_initializer else {}
     return Function(name, file.pickled(), frozenset(own.modules), is_fresh, own.originals, objects)
 
 
@@ -105,23 +107,22 @@ def name_of(function: object) -> str:
 
 
 def _pickled(subject: str, values: Sequence[object], notes: Notes) -> Writer:
-    if next(notes.inputs) < _SEARCHED_INPUTS:
-        warn_of_paths("an input", values, notes)
-    pickler = Pickler(file := Writer(), notes)
     try:
-        for value in values:
-            pickler.dump(value)
+        return _dump(values, notes, is_referring=False)[0]
     except Exception as failure:
         raise _not_sent(
             subject, failure, "", "pass plain data, and create the object inside the function"
         ) from failure
-    return file
 
 
-def _is_plain(function: object) -> bool:
-    if isinstance(function, BuiltinFunctionType):
-        return isinstance(function.__self__, ModuleType | type | None)
-    return isinstance(function, FunctionType | type) or hasattr(function, "cache_info")
+def _dump(values: Sequence[object], notes: Notes, *, is_referring: bool) -> tuple[Writer, Pickler]:
+    """Pickle values; that is done again in the slower way if they turn out to have paths of the project."""
+    file = Writer(sought=notes.paths.beginnings)
+    pickler = (ReferringPickler if is_referring else Pickler)(file, notes)
+    for value in values:
+        pickler.dump(value)
+    has_paths = file.hits > pickler.hits_in_code and not is_referring
+    return _dump(values, notes, is_referring=True) if has_paths else (file, pickler)
 
 
 def _not_sent(subject: str, failure: Exception, prefix: str, hint: str) -> SwarmletError:

@@ -14,6 +14,8 @@ from swarmlet.model.digest import sha256
 
 #: A part of at least so many bytes is a piece. Pickle writes large values in parts of 64 KiB, or whole.
 _LEAST_BYTES: Final = 32 * 1024
+#: A longer part is a single value.
+_SEARCHED_BYTES: Final = 3 * 64 * 1024
 #: The bytes of pieces that a worker keeps for later calls, beside those of its present ones.
 _SPARE_BYTES: Final = 256 * 10**6
 
@@ -54,12 +56,13 @@ class Writer:
 
     Attributes:
         new_bytes: The bytes that no other pickle had.
+        hits: How often the ``sought`` texts occur outside large values.
     """
 
-    def __init__(self, most_bytes: int = wire.MOST_BYTES) -> None:
+    def __init__(self, most_bytes: int = wire.MOST_BYTES, sought: tuple[bytes, ...] = ()) -> None:
         self._parts: list[bytes | Piece] = []
-        self._most_bytes = most_bytes
-        self._size = self.new_bytes = 0
+        self._most_bytes, self.sought = most_bytes, sought
+        self._size = self.new_bytes = self.hits = 0
 
     def write(self, data: bytes | bytearray | pickle.PickleBuffer) -> None:
         """Add a part, or raise :class:`wire.TooLargeError`."""
@@ -67,6 +70,8 @@ class Writer:
         self._size += len(view)
         if self._size > self._most_bytes:
             raise wire.TooLargeError
+        if type(data) is bytes and len(data) < _SEARCHED_BYTES:
+            self.hits += sum(map(data.count, self.sought))
         if len(view) < _LEAST_BYTES:
             self._parts.append(bytes(view))
             self.new_bytes += len(view)

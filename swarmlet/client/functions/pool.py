@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from swarmlet.client.api import Api
 from swarmlet.client.environment.preparation import Environment, Prepared
+from swarmlet.client.environment.project import Project
 from swarmlet.client.functions import outcomes, start_faults
 from swarmlet.client.functions.connection import Connection, DiedError
 from swarmlet.client.functions.dispatch import Call, Dispatcher, Job, Worker
@@ -22,6 +23,7 @@ from swarmlet.client.functions.lease import LeasedWorkload
 from swarmlet.client.functions.options import MOST_WORKERS, WorkerOptions
 from swarmlet.client.functions.outcomes import Outcome
 from swarmlet.client.functions.pickling import Function
+from swarmlet.client.functions.session import Session
 from swarmlet.client.functions.terminal import TERMINAL
 from swarmlet.client.functions.worker import wire
 from swarmlet.errors import SwarmletError
@@ -43,7 +45,7 @@ _WARN_S, _DEAF_S = 10.0, 120.0
 _REASON_S: Final = 3.0
 #: An initializer that has lost a worker this often ends the pool.
 _INITIALIZER_TRIES: Final = 3
-#: The most bytes of further packages for all workers together; more go to each node once, with new workers.
+#: The most bytes of further packages or files for all workers together; more come with new workers.
 _MOST_ADDED: Final = 32 * 10**6
 
 
@@ -53,19 +55,24 @@ class Pool:
     Attributes:
         options: What they were started with.
         environment: What they have.
-        files: The files in their directories.
+        project: The files that they have.
         modules: The top-level modules of their packages.
         keepers: The executors that keep them.
         failure: Why the pool has closed, if not by being idle or by request.
     """
 
     def __init__(
-        self, api: Api, prepared: Prepared, options: WorkerOptions, environment: Environment, calls: int
+        self,
+        api: Api,
+        start: tuple[Prepared, Project],
+        options: WorkerOptions,
+        environment: Environment,
+        calls: int,
     ) -> None:
         """Start as many workers as ``options`` ask for, else as many as fit, but no more than ``calls``."""
         self.options = options
         self.environment = environment
-        self.files = prepared.request.files
+        prepared, self.project = start
         self.modules = prepared.modules
         self._added: tuple[bytes, ...] = ()
         self.keepers = set[object]()
@@ -125,6 +132,15 @@ class Pool:
         with self._changed:
             job.is_paused = is_paused
             self._changed.notify_all()
+
+    def take_changes(self, environment: Environment) -> bool:
+        """Bring the project up to date; return false if new workers would get it sooner.
+
+        Raises:
+            SwarmletError: The project is too large now.
+        """
+        self.project.refresh(time.monotonic(), environment.own)
+        return self.project.unarchived_bytes * self._count <= _MOST_ADDED
 
     def extend(self, options: WorkerOptions, wanted: Environment) -> bool:
         """Give idle workers the small packages that they lack of an environment; return whether they can.
@@ -214,6 +230,13 @@ class Pool:
             self._submit()
         elif workload.is_over:
             self.close(workload.failure or start_faults.of_ended(workload.view))
+        elif workload.is_cut_off:
+            self._reachable = now
+            if not self._connections and self._dispatcher.open and not self._is_warned:
+                self._is_warned = True
+                TERMINAL.warn(
+                    Harmless.STATE.note(f"{self.name} is waiting for the connection to the cluster")
+                )
         else:
             self._connect_new(now)
             self._end_hopeless(now)
@@ -274,7 +297,9 @@ class Pool:
                     joined = self._api.workloads.worker(
                         self._workload.view.workload_id, replica=str(replica.replica)
                     )
-                    with contextlib.closing(Connection(joined, replica.node, TERMINAL.show)) as connection:
+                    with contextlib.closing(
+                        Connection(joined, replica.node, self.project, TERMINAL.show)
+                    ) as connection:
                         connection.authenticate(self._request.env[wire.KEY_VARIABLE])
                         self._restarts[replica.assignment_id] = current.restarts
                         deaths = self._use(connection, current, deaths)
@@ -305,6 +330,8 @@ class Pool:
                     is_initializing, deaths = False, 0
                 else:
                     self._call(connection, worker)
+        except SwarmletError as failure:  # of the project
+            self.close(failure)
         except OSError as loss:
             with self._changed:
                 failed = self._dispatcher.lose(worker, has_begun=not is_initializing)
@@ -324,7 +351,13 @@ class Pool:
         with self._changed:
             waiting = self._dispatcher.sessions()
         first = filter(None, (self.options.initializer, job.function))
-        return connection.choose(job.session, first, waiting, is_json=self.options.is_json)
+        connection.send_project(job.session.submitted_s)
+        is_new = connection.choose(job.session, first, waiting, is_json=self.options.is_json)
+        connection.prepare_outputs(job.folders)
+        return is_new
+
+    def _make_source(self, worker: Worker, session: Session) -> outcomes.Source:
+        return outcomes.Source(worker.node, session.notes.originals, self.options.is_json, session.outputs)
 
     def _initialize(self, connection: Connection, worker: Worker, initializer: Function) -> None:
         """Call the initializer. Other workers may take this one's calls meanwhile."""
@@ -333,9 +366,9 @@ class Pool:
             self._dispatcher.lose(worker, has_begun=False)
             self._changed.notify()
         kind, body = connection.initialize(initializer)
-        if kind != wire.Kind.VALUE:
-            source = outcomes.Source(worker.node, session.notes.originals, self.options.is_json)
-            self.close(outcomes.decode(kind, body, f"the initializer {initializer.name}", source).failure)
+        source = self._make_source(worker, session)
+        if failure := outcomes.decode(kind, body, f"the initializer {initializer.name}", source).failure:
+            self.close(failure)
 
     def _wait_for_calls(self, worker: Worker, connection: Connection, added: tuple[bytes, ...]) -> bool:
         """Give a worker calls; false when the pool closes, or has more packages than were ``added`` to it.
@@ -363,10 +396,12 @@ class Pool:
             calls = self._dispatcher.answer(worker, len(results), time.monotonic())
             self._used = time.monotonic()
             self._changed.notify(count - len(results))
-        source = outcomes.Source(worker.node, job.session.notes.originals, self.options.is_json)
+        source, fault = self._make_source(worker, job.session), job.session.differences.fault
         for call, (kind, body) in zip(calls, results, strict=True):
             if call is not None:
-                call.finish(outcomes.decode(kind, body, call.subject, source))
+                call.finish(
+                    Outcome(failure=fault) if fault else outcomes.decode(kind, body, call.subject, source)
+                )
 
     def _why(self, loss: OSError, replica: AssignmentView) -> Why:
         """Return why a worker is lost: in its own words, else in those of its node."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import threading
+import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
@@ -12,7 +13,7 @@ from swarmlet.client.api import Api
 from swarmlet.client.environment.imports import Loaded
 from swarmlet.client.environment.preparation import Environment, environment_of
 from swarmlet.client.environment.script_needs import warn_of_lacking
-from swarmlet.client.functions.differences import Edits
+from swarmlet.client.functions.differences import Allowance
 from swarmlet.client.functions.dispatch import Call, Job
 from swarmlet.client.functions.options import WorkerOptions
 from swarmlet.client.functions.outcomes import Outcome
@@ -50,23 +51,26 @@ class Pools:
     ) -> Pool:
         """Return a pool with these options and at least this environment, for a number of calls.
 
-        With ``files`` only the caller's ``own`` pool is used again: other calls may have changed the copies.
+        The caller's ``own`` pool is used again however much the project has changed.
         """
         with self._lock:
-            usable = self._pools = [pool for pool in self._pools if not pool.is_closed]
-            if options.fields.get("files"):
-                for pool in (one for one in usable if one is not own and one.options.fields.get("files")):
-                    pool.close_if_idle()
-                usable = [pool for pool in usable if pool is own]
+            self._pools = [pool for pool in self._pools if not pool.is_closed]
+            alike = (pool for pool in self._pools if pool.options.can_grow_to(options))
+            # Files with targets of their own are not watched.
+            usable = [one for one in alike if one is own or not options.fields.get("files")]
+            usable = [one for one in usable if one.take_changes(environment) or one is own]
             for pool in usable:
                 if pool.options.can_share(options) and pool.environment.covers(environment):
                     return pool
             for pool in reversed(usable) if environment.requirements else ():
                 if pool.extend(options, environment):
-                    warn_of_lacking(environment.imported, pool.modules, pool.files, reporter.warn)
+                    warn_of_lacking(environment.imported, pool.modules, (), reporter.warn)
                     return pool
-            prepared = worker_request(self.api, options, environment, Mode.SERVICE, reporter)
-            pool = Pool(self.api, prepared, options, environment, calls)
+            for pool in self._pools:
+                if pool.options.fields.get("files") or pool.options.places.named:
+                    pool.close_if_idle()  # their copies would fill the disks
+            start = worker_request(self.api, options, environment, Mode.SERVICE, reporter)
+            pool = Pool(self.api, start, options, environment, calls)
             pool.on_full = self.close_idle
             self._pools = [*self._pools, pool]
             return pool
@@ -115,17 +119,25 @@ class Submitter:
         pool: The pool of the last calls.
     """
 
-    def __init__(self, pools: Pools, options: WorkerOptions, retries: int, *, shows: bool = False) -> None:
+    def __init__(
+        self,
+        pools: Pools,
+        options: WorkerOptions,
+        retries: int,
+        *,
+        repeats_slow: bool = False,
+        shows: bool = False,
+    ) -> None:
         """With ``shows`` the line of progress tells of the start."""
         self.session = Session(options)
         self._pools = pools
         self._options = options
-        self._retries = retries
+        self._retries, self._repeats_slow = retries, repeats_slow
         self._reporter = _Shown(pools.reporter) if shows else pools.reporter
         self._shows = shows
         self._modules = options.initializer.modules if options.initializer else frozenset[str]()
         self._loaded = Loaded(())
-        self._edits = Edits((), "executor", TERMINAL.warn)
+        self._allowance, self._folders = Allowance(), tuple[str, ...]()
         self._job: Job | None = None
         self._pausing = threading.RLock()
         self._pool_of: WeakKeyDictionary[Job, Pool] = WeakKeyDictionary()
@@ -137,19 +149,22 @@ class Submitter:
         Raises:
             SwarmletError: Workers cannot be started, or have failed.
         """
-        notes = self.session.notes
+        notes, now = self.session.notes, time.monotonic()
         notes.modules |= function.modules
         notes.originals.update(function.originals)
         while True:
             pool = self._workers_for(notes.modules, expected)
-            if self._job is None or self._job.function != function or self._pool_of[self._job] is not pool:
+            session, job = self.session, self._job
+            session.submitted_s = now
+            wanted = function, session, self._folders, pool
+            if job is None or (job.function, job.session, job.folders, self._pool_of[job]) != wanted:
                 with self._pausing:
                     self.pause(is_paused=False)
-                    self._job = Job(
-                        function, self._retries, session=self.session, repeats=not self._options.is_executor
+                    job = self._job = Job(
+                        function, self._retries, "", session, self._repeats_slow, self._folders
                     )
-                    self._pool_of[self._job] = pool
-            calls = [Call(self._job, *task) for task in tasks]
+                    self._pool_of[job] = pool
+            calls = [Call(job, *task) for task in tasks]
             if pool.add(calls):
                 return calls
             if pool.failure is not None:  # as if they had come a moment earlier
@@ -161,28 +176,41 @@ class Submitter:
         """Return workers that have these modules and all earlier ones; else as :meth:`submit`."""
         if self.pool is not None and self.pool.failure is not None:
             raise self.pool.failure
-        is_known = modules <= self._modules and not self._loaded.has_changed()
-        if self.pool is not None and not self.pool.is_closed and is_known:
-            self._edits.check()
+        is_reloaded, is_executor = self._loaded.has_changed(), self._options.is_executor
+        is_spoiled = is_executor and self.session.differences.fault is not None
+        if (
+            self.pool
+            and not self.pool.is_closed
+            and modules <= self._modules
+            and not (is_reloaded or is_spoiled)
+        ):
+            if is_executor:
+                self._look_again()
             return self.pool
         modules = {*modules, *self._modules}
         with self._preparing():
             environment = environment_of(modules, self._options.requirements, self._reporter)
-            self.session.note_modules(environment)
             pool = self._pools.get(self._options, environment, expected, self._reporter, self.pool)
-        self._modules, self._loaded = (
-            frozenset(modules),
-            Loaded((one.request.path for one in environment.files), pool.modules),
-        )
+        has_others = [*environment.own] != self.session.surroundings["own_names"]
+        if is_reloaded or is_spoiled or has_others or self.pool is None:
+            self.session = self.session.renew(environment)
+            self._folders = self.session.outputs.list_folders()
+        elif is_executor:
+            self._look_again()
+        self._modules, self._loaded = frozenset(modules), Loaded(environment.own, pool.modules)
         if pool is not self.pool:
             self._leave()
             self.pool = pool
-            if self._options.is_executor:
+            if is_executor:
                 pool.keepers.add(self)
-                self._edits = Edits(self._options.places.listed, "executor", TERMINAL.warn)
-        else:
-            self._edits.check()
         return pool
+
+    def _look_again(self) -> None:
+        """Note the folders in the outputs anew; raise ``SWL-751`` if a module has other values by now."""
+        with self._allowance.spending() as is_due:
+            if is_due:
+                self._folders = self.session.outputs.list_folders()
+                self.session.differences.check_values()
 
     @contextlib.contextmanager
     def _preparing(self) -> Iterator[None]:

@@ -48,7 +48,14 @@ class Results(Generic[T_co]):
         self._arrivals = Arrivals(lambda is_paused: submitter.pause(is_paused=is_paused))
         self._is_asked = False
         self._began = time.monotonic()
-        self._feeder = Feeder(submitter, function, inputs, self._arrivals, star=delivery.star)
+        self._feeder = Feeder(
+            submitter,
+            function,
+            inputs,
+            self._arrivals,
+            star=delivery.star,
+            is_lenient=delivery.return_exceptions,
+        )
         try:
             self._feeder.start()
         except BaseException:

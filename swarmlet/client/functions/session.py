@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import copy
 import itertools
 import logging
 import os
 import sys
 from pathlib import Path
 
-from swarmlet.client.environment.preparation import Environment, main_file
+from swarmlet.client.environment.places import Places, ProjectPaths
+from swarmlet.client.environment.preparation import Environment
 from swarmlet.client.functions.differences import Differences
 from swarmlet.client.functions.options import WorkerOptions
+from swarmlet.client.functions.outputs import Outputs
 from swarmlet.client.functions.pickler import Notes
-from swarmlet.client.functions.places import Places
-from swarmlet.client.functions.terminal import TERMINAL
 from swarmlet.client.functions.worker import library_options
+from swarmlet.client.functions.worker.project import to_tree
 from swarmlet.client.functions.worker.surroundings import Surroundings
 
 _NUMBERS = itertools.count()
@@ -28,41 +30,49 @@ class Session:
         number: Its name for workers.
         notes: For pickling its functions and arguments.
         surroundings: What its processes take from this program.
-        differences: Warns of what its calls find different on the nodes.
+        differences: Decides whether its calls have found something different on the nodes.
+        outputs: Takes the files that its calls write.
+        submitted_s: The monotonic time of its latest call.
         is_open: Whether more calls may come.
     """
 
     def __init__(self, options: WorkerOptions, *, keeps_zone: bool = False) -> None:
         """With ``keeps_zone`` its calls have the time zones of their nodes."""
         self.number = next(_NUMBERS)
-        self.notes = Notes(options.is_executor, options.assigned, options.places)
+        self.notes = Notes(ProjectPaths(options.places), options.assigned)
         if options.initializer:
             self.notes.originals.update(options.initializer.originals)
             self.notes.of_initializer = options.initializer.objects
-        self.notes.originals.update((str(folder), folder) for folder in options.places.folders)
         zone = ("", b"") if keeps_zone else time_zone()
         self.surroundings = _surroundings(options.places, *zone)
-        self.differences = Differences(options.places, TERMINAL.warn)
+        self.differences = Differences(self.notes.paths, ())
+        self.outputs = Outputs(options.places.outputs)
+        self.submitted_s = 0.0
         self.is_open = True
 
-    def note_modules(self, environment: Environment) -> None:
-        """Note the values in the program's own modules, to compare them with those on the workers."""
-        packages = {file.request.path.partition("/")[0].removesuffix(".py") for file in environment.files}
-        self.surroundings["own_modules"] = self.differences.note_modules(packages - {"swarmlet"})
+    def renew(self, environment: Environment) -> Session:
+        """Return a session that goes on in new processes, which import the own modules of an environment."""
+        new, self.is_open = copy.copy(self), False
+        new.number, new.differences = (
+            next(_NUMBERS),
+            Differences(self.notes.paths, environment.own.keys() - {"swarmlet"}),
+        )
+        new.surroundings = self.surroundings | {
+            "import_folders": [*map(to_tree, environment.list_import_folders())],
+            "own_names": [*environment.own],
+            "own_modules": [*new.differences.modules],
+        }
+        return new
 
 
 def _surroundings(places: Places, zone: str, zone_file: bytes) -> Surroundings:
-    script = main_file()
     handlers, known = logging.root.handlers, [*logging.root.manager.loggerDict.items()]
     levels = {name: one.level for name, one in known if isinstance(one, logging.Logger) and one.level}
     return Surroundings(
         package=getattr(sys.modules.get("__main__"), "__package__", None) or "",
-        script=script.relative_to(places.folders[-1]).as_posix() if script else "main.py",
-        links=dict(places.links()),
-        folder=str(places.folders[-1]) if places.listed else "",
-        start=places.start,
-        import_folders=places.import_folders(),
-        times=dict(places.times()),
+        script=to_tree(places.script or str(Path(places.start, "main.py"))),
+        import_folders=[],
+        own_names=[],
         arguments=[*map(str, sys.argv)],
         log_format=getattr(handlers[0].formatter, "_fmt", None) or "%(message)s" if handlers else "",
         log_levels={"": logging.root.level, **levels},

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import re
 import sys
 from collections.abc import Collection, Iterable, Iterator
+from itertools import islice
 from types import CodeType, FunctionType
-from typing import Final
+from typing import Any, Final
 
 from swarmlet.client.functions import bytecode
-from swarmlet.client.functions.places import parts_of
 
 _FORMULA_LIBRARIES: Final = frozenset({"formulaic", "formulae", "patsy", "statsmodels"})
 _FORMULA_CALLS: Final = frozenset({
@@ -26,23 +27,19 @@ _OF_ANY_FORMULA: Final = frozenset({
     "math", "np", "numpy", "pd", "C", "I", "Q", "bs", "cc", "center", "cr", "cs", "exp", "exp10", "exp2",
     "hashed", "lag", "log", "log10", "log2", "poly", "scale", "standardize", "te",
 })  # fmt: skip
-_LONGEST_TEXT: Final = 100_000
+_LONGEST_TEXT, _MOST_ITEMS = 100_000, 30
 
 
-def names_for(function: FunctionType, used: Collection[object], known: Iterable[str]) -> set[str]:
-    """Return the globals that the strings of a function, or of the globals that it has ``used``, may mean.
-
-    Workers may have the ``known`` globals already. A pandas expression from an input may name any of them, so
-    none may be out of date.
-    """
+def names_for(function: FunctionType, used: Collection[object]) -> set[str]:
+    """Return the globals that the strings of a function, or of the globals that it has ``used``, may mean."""
     code, names = function.__code__, set[str]()
     lookups = bytecode.lookups_of(code)
     if lookups.any_name or (lookups.expressions and "pandas" in sys.modules):
-        names.update(known, _matches(r"(?<!\w)@(\w+)", used))
+        names.update(_matches(r"(?<!\w)@(\w+)", used))
     with_formulas = _calls(code, _FORMULA_CALLS, _FORMULA_LIBRARIES)
     if with_formulas or _calls(code, _QUERY_CALLS, _QUERY_LIBRARIES):
         constants = (constant for one in bytecode.codes_in(code) for constant in one.co_consts)
-        values = (one for one in (*constants, *used, *parts_of(function)) if one is not function.__doc__)
+        values = (one for one in (*constants, *used, *_list_parts(function)) if one is not function.__doc__)
         words = {*_matches(r"\b[^\W_]\w*", values)} - {"In", "Out"}
         names.update(words, _OF_ANY_FORMULA if with_formulas else ())
     return names & function.__globals__.keys()
@@ -50,8 +47,21 @@ def names_for(function: FunctionType, used: Collection[object], known: Iterable[
 
 def _matches(pattern: str, values: Iterable[object]) -> Iterator[str]:
     """Yield the matches in the strings among some values and their first parts."""
-    texts = (part for value in values for part in (value, *parts_of(value)) if type(part) is str)
+    texts = (part for value in values for part in (value, *_list_parts(value)) if type(part) is str)
     return (match for text in texts for match in re.findall(pattern, text[:_LONGEST_TEXT]))
+
+
+def _list_parts(value: Any) -> list[object]:
+    """Return the first items or attributes of a value, or the defaults and enclosed values of a function."""
+    with contextlib.suppress(Exception):  # an object without attributes, or an empty cell
+        if isinstance(value, FunctionType):
+            enclosed = (cell.cell_contents for cell in value.__closure__ or ())
+            return [value.__defaults__, value.__kwdefaults__, *enclosed]
+        if isinstance(value, list | tuple | set | dict):
+            values = value.values() if isinstance(value, dict) else ()
+            return [*islice(values, _MOST_ITEMS), *islice(value, _MOST_ITEMS)]
+        return [one for name, one in islice(vars(value).items(), _MOST_ITEMS) if not name.startswith("_")]
+    return []
 
 
 def _calls(code: CodeType, calls: frozenset[str], libraries: frozenset[str]) -> bool:

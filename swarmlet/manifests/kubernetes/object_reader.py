@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 from swarmlet.manifests.budget import MOST_FAULTS
 from swarmlet.manifests.document import join
 from swarmlet.manifests.values import TRUTH
-from swarmlet.model.warning_classes import Harmless, Unasked, WarningText
+from swarmlet.model.warning_classes import Harmless, WarningText
 
 _QUANTITY: Final = re.compile(
     r"\+?([0-9]{1,20}\.?[0-9]{0,20}|\.[0-9]{1,20})(?:[eE]([+-]?[0-9]{1,2})|(\w{0,2}))\Z"
@@ -56,7 +56,7 @@ class Remark(NamedTuple):
     has_data: bool = False
     is_typo: bool = False
     topic: Topic = Topic.OTHER
-    row: Unasked = Harmless.STATE
+    row: Harmless = Harmless.STATE
 
     @property
     def notice(self) -> WarningText:
@@ -236,7 +236,7 @@ class Part(NamedTuple):
         """Refuse a mount that would not see what other mounts of its claim write."""
         self.remarks.refusals.append(Remark(self.path, text, topic=Topic.UNSHARED_CLAIM))
 
-    def warn(self, row: Unasked, text: str, topic: Topic = Topic.OTHER) -> None:
+    def warn(self, row: Harmless, text: str, topic: Topic = Topic.OTHER) -> None:
         """Warn of a difference that needs no option; ``row`` is its class in the table of warnings."""
         self.remarks.warnings.append(Remark(self.path, text, topic=topic, row=row))
 

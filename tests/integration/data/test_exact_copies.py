@@ -269,10 +269,10 @@ def test_an_image_of_no_registry_is_not_exchanged_in_silence(
             nodes(world, "b", allow=("--allow", "docker"))
             assert "b cannot get the exact image" in world.stratoswarm("migrate", "shop", "--to", "b").stderr
             backup = world.stratoswarm_ok("volume", "backup", "shop", str(tmp_path)).strip()
-            assert (
-                "will run a different image"
-                in world.stratoswarm("volume", "restore", backup, "--replace").stderr
-            )
+            refused = world.stratoswarm("volume", "restore", backup, "--replace")
+            assert refused.returncode != 0
+            assert "would run a different image" in refused.stderr
+            world.stratoswarm_ok("volume", "restore", backup, "--replace", "--partial")
         finally:
             world.stratoswarm("stop", "--app", "shop")
             world.stratoswarm("volume", "rm", f"{name}/data", "--yes")

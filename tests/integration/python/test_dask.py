@@ -167,58 +167,57 @@ def test_the_modules_of_warning_filters_come_along_and_a_missing_module_is_named
 
 
 FROM_A_NOTEBOOK = """
-import glob, os, sys, warnings
+import dask.bag, fsspec, glob, os, pathlib, sys
 from swarmlet.dask import SwarmCluster
 sys.path.append(os.path.abspath("src"))
 import climate
 
 os.chdir("notebooks")
-client = SwarmCluster(1, memory="300m", dashboard=False, files=["../data"]).get_client()
-print(client.submit(lambda: (climate.tables(), glob.glob("../data/*"), glob.glob("data/*"))).result())
-with warnings.catch_warnings(record=True) as seen:
-    client.submit(lambda: glob.glob("../other/*")).result()
-    client.submit(int).result()
-print(*(one.message for one in seen))
+client = SwarmCluster(1, memory="300m", dashboard=False, files=["../data"], outputs="../out").get_client()
+print(client.submit(lambda: (climate.tables(), glob.glob("../data/*"))).result())
+pathlib.Path("../data/t.csv").write_text("2")
+print(client.submit(lambda: open("../data/t.csv").read()).result())
+for file in fsspec.open_files("../data/*.csv"):
+    print(client.submit(lambda one: one.open().read(), file).result())
+numbers = dask.bag.from_sequence("ab", npartitions=2)
+numbers.to_textfiles("../out/*.txt")
+print(sorted(one.read_text() for one in pathlib.Path("../out").iterdir()))
 """
 
 
-def test_tasks_find_files_where_the_project_has_them(run: Run, tmp_path: Path) -> None:
+def test_tasks_read_the_project_as_it_is_now_and_write_its_outputs(run: Run, tmp_path: Path) -> None:
     write(tmp_path, WITH_A_PACKAGE | {"notebooks/empty": ""})
     for line in installed.pinned(["distributed"]):
         pack_installed(installed.name_of(line), tmp_path)
-    found, warning = run(FROM_A_NOTEBOOK)
-    assert found == "(['t.csv'], ['../data/t.csv'], ['data/t.csv'])"
-    assert "../other does not exist on the node" in warning
+    assert run(FROM_A_NOTEBOOK) == ["(['t.csv'], ['../data/t.csv'])", "2", "b'2'", "['a', 'b']"]
 
 
 DIFFERENCES = """
-import logging, logging.handlers, os, pathlib, queue, time
+import os, pathlib, time
 from os import environ
 from swarmlet.dask import SwarmCluster
 import prices
 
-logging.getLogger("swarmlet.client").addHandler(logging.handlers.QueueHandler(warned := queue.Queue()))
 os.environ.update(TZ="Asia/Tokyo", SCALE="10")
 client = SwarmCluster(1, memory="300m", dashboard=False).get_client()
-client.submit(lambda: (os.getenv("SCALE"), pathlib.Path("out.csv").touch())).result()
-print(*client.submit(lambda: (time.localtime(0).tm_hour, environ.get("SCALE"))).result())
-print(*client.submit(open, os.path.abspath("main.py")).exception().__notes__)
-pathlib.Path("prices.py").write_text("TAX = 20")
-print(*sorted(warned.get(timeout=30).message.partition(",")[0] for _ in range(3)), sep="\\n")
+print(*client.submit(lambda: (time.localtime(0).tm_hour, "SCALE" in [*environ], prices.TAX)).result())
+print(*client.submit(lambda: pathlib.Path("out.csv").touch()).exception().__notes__)
+print(client.submit(lambda: os.getenv("SCALE")).exception())
+prices.TAX = 20
+try:
+    client.submit(int)
+except Exception as failure:
+    print(failure)
 """
 
 
-def test_tasks_have_the_time_zone_and_other_differences_are_named(run: Run, tmp_path: Path) -> None:
+def test_tasks_have_the_time_zone_and_other_differences_raise(run: Run, tmp_path: Path) -> None:
     write(tmp_path, {"prices.py": "TAX = 7"})
     for line in installed.pinned(["distributed"]):
         pack_installed(installed.name_of(line), tmp_path)
-    assert [line.partition(",")[0] for line in run(DIFFERENCES)] == [
-        "9 None",
-        "next: the node has only the local files that you list in  files=[...]",
-        f"{tmp_path}/prices.py has changed",
-        "your code read the environment variable SCALE",
-        "your code wrote 'out.csv' on a node",
-    ]
+    same, written, variable, value = run(DIFFERENCES)
+    assert (same, "outputs=" in written) == ("9 False 7", True)
+    assert ("variable SCALE" in variable, "another value for prices.TAX" in value) == (True, True)
 
 
 LOSING_THE_SCHEDULER = """

@@ -1,4 +1,4 @@
-"""A function gets the state of its program, or the user is told what differs on the nodes."""
+"""A function gets the state of its program, or its call raises."""
 
 from __future__ import annotations
 
@@ -13,8 +13,18 @@ from tests.integration.python.two_nodes import access, swarm, world  # noqa: F40
 pytestmark = [pytest.mark.timeout(240), pytest.mark.usefixtures("swarm")]
 
 
+#: Prints the result of a call, or its error with the next step.
+ATTEMPT = """
+def attempt(call, *arguments, **options):
+    try:
+        print(call(*arguments, **options))
+    except Exception as failure:
+        print(failure, getattr(failure, "next", ""), *getattr(failure, "__notes__", ()))
+"""
+
+
 def on_nodes(folder: Path, main: str, files: dict[str, str] | None = None) -> tuple[str, str]:
-    write(folder, {"main.py": f"from ways import executor, mapped, swarm\n{main}", **(files or {})})
+    write(folder, {"main.py": f"from ways import executor, mapped, swarm\n{ATTEMPT}{main}", **(files or {})})
     done = run(folder, "nodes")
     assert done.returncode == 0, done.stderr
     return done.stdout, re.sub(r"preparing packages.*\n", "", done.stderr)
@@ -27,9 +37,10 @@ class Settings:
     rate: float = 0.5
 THRESHOLD, PARAMETERS, settings = 1, {"depth": [2]}, Settings()
 ROOT, WORDS, log, _cache, model = pathlib.Path(__file__).parent, {*"abcdef"}, logging.getLogger(), {}, None
+TABLE = dict.fromkeys(range(1000), 0)
 """
 CHANGED = """
-import config, sys
+import config, importlib
 def change():
     import config
     config.THRESHOLD, config.PARAMETERS["depth"][0], config.settings.rate = 3, 4, 0.1
@@ -39,18 +50,21 @@ config._cache[1] = config.model = object()
 print(mapped(ask, [0]), mapped(ask, [0], change))
 change()
 print(mapped(ask, [0], change))
-print("so far the same", file=sys.stderr)
-print([*swarm.map(ask, range(4), workers=2)])
+attempt(lambda: next(swarm.map(ask, range(4), workers=2)))
+importlib.reload(config)
+with executor() as pool:
+    attempt(lambda: pool.submit(ask, 0).result())
+    config.TABLE[999] = 7
+    attempt(lambda: pool.submit(ask, 0).result())
 """
 
 
-def test_values_that_the_program_changed_in_its_modules_are_named_once(tmp_path: Path) -> None:
+def test_a_value_that_the_program_changed_in_its_modules_raises(tmp_path: Path) -> None:
     printed, warned = on_nodes(tmp_path, CHANGED, {"config.py": CONFIG})
-    assert printed == "[1] [3]\n[3]\n[1, 1, 1, 1]\n"
-    assert [line.partition(" than ")[0] for line in warned.splitlines()] == [
-        "so far the same",
-        "the nodes have a different value for config.PARAMETERS, config.THRESHOLD, config.settings.rate",
-    ]
+    *same, changed, before, table = printed.splitlines()
+    assert (same, before, warned) == (["[1] [3]", "[3]"], "1", "")
+    assert "value for config.PARAMETERS, config.THRESHOLD, config.settings.rate set it in an  init" in changed
+    assert "value for config.TABLE set it" in table
 
 
 VARIABLES = """
@@ -59,61 +73,71 @@ from os import environ
 os.environ.update(SCALE="10", TOKEN="secret", PASSED="here", COLUMNS="80")
 def ask(_):
     shutil.get_terminal_size()
-    return os.getenv("SCALE", "1"), "secret" in environ.values(), environ["PASSED"], "NOWHERE" in environ
+    return "secret" in environ.values(), environ["PASSED"], "NOWHERE" in environ
 print(mapped(ask, [0], env={"PASSED": "there"}))
+with executor() as pool:
+    for call in (lambda: os.getenv("SCALE", "1"), lambda: environ["SCALE"], int):
+        attempt(lambda: pool.submit(call).result())
 """
 
 
-def test_environment_variables_stay_here_and_one_that_is_missed_is_named(tmp_path: Path) -> None:
-    printed, warned = on_nodes(tmp_path, VARIABLES)
-    assert printed == "[('1', False, 'there', False)]\n"
-    assert re.findall(r"environment variable (\w+)", warned) == ["SCALE"]
+def test_environment_variables_stay_here_and_one_that_is_missed_raises(tmp_path: Path) -> None:
+    passed, missed, failed, later = on_nodes(tmp_path, VARIABLES)[0].splitlines()
+    assert (passed, later) == ("[(False, 'there', False)]", "0")
+    assert (missed[:8], "variable SCALE" in missed, failed[:7]) == ("SWL-751:", True, "'SCALE'")
 
 
 @pytest.mark.parametrize(
     ("call", "files", "missed"),
     [
         ("os.path.exists('extra.json'), os.path.isfile('nowhere')", [], ["extra.json"]),
+        ("configparser.ConfigParser().read('extra.json')", [], ["extra.json"]),
         ("glob.glob('*.json'), glob.glob('*.none')", ["data"], ["extra.json"]),
         ("[*Path().rglob('*.csv')]", [], ["data/t.csv"]),
-        ("(climate.DATA / 't.csv').exists()", [], ["data/t.csv"]),
+        ("[*os.walk('data')]", [], ["data/t.csv"]),
         ("(climate.DATA / 't.csv').exists()", ["extra.json"], ["data/t.csv"]),
         ("climate.tables(), Path('data/t.csv').exists(), Path(__file__).resolve(), os.stat", ["data"], []),
     ],
 )
-def test_a_file_that_only_this_machine_has_is_named(
+def test_a_file_that_only_this_machine_has_raises(
     tmp_path: Path, call: str, files: list[str], missed: list[str]
 ) -> None:
-    main = "import glob, os, sys\nfrom pathlib import Path\nsys.path.append('src')\nimport climate\n"
-    main += f"mapped(lambda _: ({call}), [0], files={files})"
-    _, warned = on_nodes(tmp_path, main, WITH_A_PACKAGE | {"extra.json": ""})
-    assert [line.partition(",")[0] for line in warned.replace(f"{tmp_path}/", "").splitlines()] == [
-        f"your code looked for {path}" for path in missed
-    ]
+    main = "import configparser, glob, os, sys\nfrom pathlib import Path\nsys.path.append('src')\n"
+    main += f"import climate\nattempt(mapped, lambda _: ({call}), [0], files={files})"
+    printed, warned = on_nodes(tmp_path, main, WITH_A_PACKAGE | {"extra.json": ""})
+    assert (re.findall(rf"SWL-751: .* looked for {tmp_path}/(.*?),", printed), warned) == (missed, "")
+    assert missed or printed.startswith("[(['t.csv'], True")
 
 
-WRITING = """
-import pathlib, tempfile
-def save(name):
-    pathlib.Path(name).write_text("2")
-mapped(lambda _: tempfile.mkstemp(), [0], lambda: save("model"), files=["data"])
-mapped(save, ["out.csv"])
-mapped(save, ["data/n"], files=["data"])
-with executor(files=["data"]) as pool:
-    pool.submit(int).result()
-    save("data/n")
-    print(pool.submit(lambda: open("data/n").read()).result())
+UNSENDABLE = """
+import threading
+attempt(lambda: next(swarm.map(str, [*range(5000), threading.Lock()])))
 """
 
 
-def test_files_that_change_on_only_one_side_are_named(tmp_path: Path) -> None:
-    printed, warned = on_nodes(tmp_path, WRITING, {"data/n": "1"})
-    assert [printed, *(line.partition(",")[0] for line in warned.splitlines())] == [
-        "1\n",
-        "your code wrote 'out.csv' on a node",
-        "your code wrote 'data/n' on a node",
-        f"{tmp_path}/data/n has changed",
-    ]
+def test_an_input_that_cannot_be_sent_raises_before_any_result(tmp_path: Path) -> None:
+    assert on_nodes(tmp_path, UNSENDABLE)[0].startswith("SWL-595: input 5000 of str cannot be sent")
+
+
+RERUN = """
+def scale():
+    frame[0] /= 100
+    return frame[0]
+def load():
+    kept.append("model")
+def remember():
+    kept.append(RATE)
+    return len(kept), RATE
+kept = []
+with executor(load) as pool:
+    for RATE in (1, 2):
+        frame = [60.0]
+        print(pool.submit(scale).result(), pool.submit(scale).result(), pool.submit(remember).result())
+"""
+
+
+def test_a_call_starts_from_the_values_of_the_script_and_from_those_of_the_initializer(tmp_path) -> None:
+    assert on_nodes(tmp_path, RERUN) == ("0.6 0.6 (2, 1)\n0.6 0.6 (3, 2)\n", "")
 
 
 OPTIONS = """
@@ -166,8 +190,10 @@ def test_a_long_preparation_is_announced_if_there_is_no_line_of_progress(tmp_pat
 
 
 def test_the_environment_as_bytes_stays_on_this_machine_too(tmp_path: Path) -> None:
-    main = "from os import environb as env\nenv[b'KEY'] = b'1'\nprint(mapped(lambda _: env.get(b'KEY'), [0]))"
-    assert on_nodes(tmp_path, main)[0] == "[None]\n"
+    main = (
+        "from os import environb as env\nenv[b'KEY'] = b'1'\nprint(mapped(lambda _: b'KEY' in [*env], [0]))"
+    )
+    assert on_nodes(tmp_path, main)[0] == "[False]\n"
 
 
 OWN_LOGGER = """

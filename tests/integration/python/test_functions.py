@@ -151,17 +151,15 @@ def test_what_cannot_run_is_refused_with_its_next_step(swarm: Swarm) -> None:
     eventually(lambda: not swarm.workloads(), "the workers that found no node to be gone")
 
 
-def test_a_node_that_was_measured_as_slow_does_not_hold_up_the_end(swarm: Swarm) -> None:
-    taken = []
-
+def test_a_node_that_was_measured_as_slow_does_not_hold_up_the_end_on_request(swarm: Swarm) -> None:
     def work(_: int) -> int:
-        taken.append(1)
+        (taken := vars(sys).setdefault("taken", [])).append(1)
         time.sleep((0.5 if len(taken) < 3 else 600) if os.environ["SWARM_NODE_NAME"] == "pi" else 0.1)
         return len(taken) if os.environ["SWARM_NODE_NAME"] == "pi" else 0
 
     while len({node for _, node in swarm.map(slowly, range(10))}) < 2:
         pass
-    assert [count for count in swarm.map(work, range(30), timeout=100) if count] == [1, 2]
+    assert [count for count in swarm.map(work, range(30), timeout=100, repeat_slow=True) if count] == [1, 2]
 
 
 def test_the_inputs_of_a_lost_node_run_again_and_each_result_comes_once(world: World, swarm: Swarm) -> None:
@@ -385,8 +383,6 @@ def test_failures_that_come_of_the_node_name_their_cause(swarm: Swarm) -> None:
         list(swarm.map(lambda name: os.environ[name], ["SCALE"]))
     assert 'env={"SCALE": ...}' in raised.value.__notes__[-1]
     assert isinstance(raised.value.__cause__, RemoteTracebackError)
-    program = "import pathlib, swarmlet.client as c\nDATA = pathlib.Path(__file__).parent\n"
-    assert "DATA is " in run(Path.cwd(), f"{program}list(c.Swarm().map(lambda _: DATA, [0]))").stderr
     Path("job.py").write_text("raise ValueError('no tea')")
     with pytest.raises(subprocess.CalledProcessError) as failed:
         swarm.run(python="job.py").output()

@@ -215,7 +215,8 @@ with Swarm() as swarm, swarm.executor(1) as pool:
         assert ask(0) == pool.submit(ask, 0).result() == next(swarm.map(ask, [0], workers=2))
         print(acme.WHO)
     edit("own.py", "def who(): return 'patched'")
-    own.who.__code__ = (lambda: "patched").__code__
+    exec(open("own.py").read(), patched := {{}})
+    own.who.__code__ = patched["who"].__code__
     print(pool.submit(ask, 0).result()[1])
 """
 
@@ -273,7 +274,7 @@ def test_a_private_build_runs_though_only_its_compiled_code_differs(
     assert "private" in same_output(tmp_path, installed(tmp_path, "-f", tmp_path / "own", "fast"))
 
 
-def test_a_build_for_another_machine_is_refused_if_foreign_and_else_warned_of_in_every_run(
+def test_a_build_for_another_machine_is_refused_if_foreign_and_else_needs_consent_in_every_run(
     tmp_path: Path, index: Path
 ) -> None:
     compiled_only(tmp_path / "own", "private", NATIVE)
@@ -288,33 +289,10 @@ def test_a_build_for_another_machine_is_refused_if_foreign_and_else_warned_of_in
     )
     compiled_only(index, "public", NATIVE)
     for _ in range(2):
-        assert "its compiled code cannot be compared" in run(tmp_path, "nodes", python).stderr
-
-
-WITH_FILES = """
-import os, pathlib
-from ways import mapped
-SETTINGS = {os.path.abspath("data"): "a key"}
-def read(_, other=os.path.abspath("main.py")):
-    return SETTINGS and open("data/n").read(), os.path.getmtime("data/n")
-mapped(lambda _: pathlib.Path("data/n").write_text("2"), [0], files=["data"])
-print(mapped(read, [os.path.abspath("data/*.csv")], files=["data"]))
-"""
-
-
-def test_each_map_gets_the_files_as_they_are_here_and_paths_that_lead_nowhere_are_named(
-    tmp_path: Path,
-) -> None:
-    write(tmp_path, {"main.py": WITH_FILES, "data/n": "1"})
-    os.utime(tmp_path / "data/n", (7, 7))
-    done = run(tmp_path, "nodes")
-    assert done.stdout == "[('1', 7.0)]\n", done.stderr
-    named = re.findall(rf"(\w+) has {tmp_path}/(\S+), which does not exist on the nodes: (\w+)", done.stderr)
-    assert {*named} == {
-        ("SETTINGS", "data", "use"),
-        ("read", "main.py", "list"),
-        ("input", "data/*.csv", "use"),
-    }
+        done = run(tmp_path, "nodes", python)
+        assert (done.stdout, "its compiled code cannot be compared" in done.stderr) == ("", True)
+    write(tmp_path, {"main.py": asking("fast").replace("[0])", "[0], requirements=['fast'])")})
+    assert "public" in run(tmp_path, "nodes", python).stdout
 
 
 PATHS = """
@@ -325,7 +303,10 @@ PATTERN, TEMPLATE = DATA + "*.csv", DATA + "{}.csv"
 def read(name):
     return open(DATA + "t.csv").read(), len(glob.glob(PATTERN)), open(TEMPLATE.format(name)).read()
 def paths(_):
-    return pathlib.Path(__file__).parent / "data/t.csv", pathlib.Path("data/t.csv").resolve()
+    return pathlib.Path(__file__).parent / "data/t.csv", pathlib.Path("data/t.csv").resolve(), os.getcwd()
+def nested(one):
+    return {path: open(path).read() for path in one["paths"]}, os.path.getmtime("data/t.csv")
+print(mapped(nested, [{"paths": [DATA + "t.csv"]}], files="data"))
 for files in (["data"], ["data/t.csv"]):
     print(mapped(read, ["t"], files=files), mapped(paths, [0], files=files))
 """
@@ -338,11 +319,10 @@ def test_paths_and_patterns_lead_to_the_copies_of_files_and_back(tmp_path: Path)
 
 FROM_A_SUBFOLDER = """
 import pathlib
-from ways import WAY, mapped
+from ways import mapped
 DATA, ROOT, SLASH = pathlib.Path("../data"), pathlib.Path.cwd().parent, "/"
 WHOLE, TEXT = pathlib.Path.cwd() / "../data", str(ROOT / "data/t.csv")
 def read(path):
-    assert WAY == "here" or open("t.csv" if "csv" in str(files[0]) else "data/t.csv").read() == "1"
     names = path, "../data/t.csv", TEXT, "own.txt", pathlib.Path(__file__).parents[1] / "data/t.csv"
     found = [[*folder.glob("*.csv")] for folder in (DATA, WHOLE.resolve(), ROOT / "data")]
     return [open(name).read() for name in names], found, path.resolve(), SLASH
@@ -356,13 +336,6 @@ def test_files_outside_the_current_folder_are_where_they_are_here(tmp_path: Path
     same_output(tmp_path / "notebooks")
 
 
-@pytest.mark.parametrize("path", ['Path("../data")', 'Path.cwd().parent / "data"', 'Path("main.py")'])
-def test_a_path_of_the_project_that_is_not_sent_gets_a_warning(tmp_path: Path, path: str) -> None:
-    main = f"from pathlib import Path\nfrom ways import mapped\nDATA = {path}\nmapped(lambda _: DATA, [0])"
-    write(tmp_path, {"notebooks/main.py": main, "pyproject.toml": "", "data/t.csv": "1"})
-    assert "which does not exist on the nodes: list" in run(tmp_path / "notebooks", "nodes").stderr
-
-
 WITH_A_PACKAGE = {
     "src/climate/__init__.py": "import pathlib\nDATA = pathlib.Path(__file__).resolve().parents[2] / 'data'\n"
     "def tables(_=0):\n    return [path.name for path in DATA.glob('*.csv')]",
@@ -370,17 +343,10 @@ WITH_A_PACKAGE = {
 }
 
 
-def test_a_package_finds_the_files_beside_it_and_a_search_for_others_gets_a_warning(tmp_path: Path) -> None:
+def test_a_package_finds_the_files_beside_it(tmp_path: Path) -> None:
     main = "import glob, os, sys\nsys.path.append('src')\nimport climate\nfrom ways import mapped\n"
     write(tmp_path, WITH_A_PACKAGE | {"main.py": main + "print(mapped(climate.tables, [0], files=['data']))"})
     assert same_output(tmp_path) == "[['t.csv']]\n"
-    searches = "lambda _: (climate.tables(), glob.glob('a/*/b'), [*os.walk('c')], glob.glob('*.none'))"
-    write(tmp_path, {"main.py": f"{main}mapped({searches}, [0])"})
-    assert re.findall(r"(\w+) does not exist on the node:", run(tmp_path, "nodes").stderr) == [
-        "data",
-        "a",
-        "c",
-    ]
 
 
 #: Looks names up as patsy does: in its caller's globals, then among its own.

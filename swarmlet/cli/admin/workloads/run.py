@@ -128,13 +128,13 @@ def _with_files(
 ) -> SubmitRequest:
     """Return a request with the program and the files that the options name; upload them, unless dry."""
     send = not args.dry_run
-    if args.file or args.source:
-        request = programs.with_files(api, request, args.source, args.file, send=send)
     if args.python is not None:
         version = args.python_version or ""
-        request = programs.with_script(
-            api, request, args.python, args.requirements, render, python_version=version, send=send
+        return programs.with_script(
+            api, request, args.python, args.file, args.requirements, render, python_version=version, send=send
         )
+    if args.file or args.source:
+        return programs.with_files(api, request, args.source, args.file, send=send)
     return request
 
 

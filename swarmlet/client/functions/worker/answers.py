@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
-import operator
+import sys
 import traceback
 from types import AsyncGeneratorType, CoroutineType, GeneratorType
 from typing import Any, Final
@@ -12,6 +12,7 @@ from typing import Any, Final
 import cloudpickle
 
 from . import definitions, wire
+from .project import Tree
 from .wire import Kind
 
 #: The most characters of a message, and of a traceback.
@@ -25,24 +26,29 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc] # it has no types
         """Return a reference to the client's object, or pickle a value as cloudpickle does."""
         if (token := definitions.tokens.get(id(value))) is not None:
             return definitions.original, (token,)
-        for home in definitions.homes:
-            if type(value) is type(home) and value.is_relative_to(home):
-                return operator.truediv, (home, _as_in_client(str(value.relative_to(home))))
+        if (pathlib := sys.modules.get("pathlib")) and type(value) is pathlib.PosixPath:
+            return pathlib.Path, (str(value),)  # the client may run on Windows
         return super().reducer_override(value)
 
 
-def _as_in_client(path: str) -> str:
-    """Return the client's path for one in the worker's directory, whose links may have been resolved."""
-    if any(f"{path}/".startswith(f"{own}/") for own in definitions.own_paths.values()):
-        return path
-    first, slash, rest = path.partition("/")
-    return definitions.own_paths.get(first, first) + slash + rest
+class _PathPickler(_Pickler):
+    """Also gives the paths in the tree the form that they have on the client; that is slower."""
+
+    def __init__(self, file: wire.BoundedBuffer, tree: Tree) -> None:
+        self._tree = tree
+        super().__init__(file)
+
+    def persistent_id(self, value: Any) -> bytes | None:
+        """Return the client's text for one that has a path in the tree."""
+        if type(value) is str and self._tree.top in value:
+            return self._tree.to_client(value).encode(errors="surrogatepass")
+        return None
 
 
-def returned(result: object, *, is_json: bool) -> list[wire.Bytes]:
+def returned(result: object, tree: Tree, *, is_json: bool) -> list[wire.Bytes]:
     """Return the frame of a result, or of the reason why it cannot be sent."""
     try:
-        return wire.frame(Kind.VALUE, _as_json(result) if is_json else _pickled(result))
+        return wire.frame(Kind.VALUE, _as_json(result, tree) if is_json else _pickled(result, tree))
     except MemoryError:
         why = wire.OUT_OF_MEMORY
     except Exception as failure:  # noqa: BLE001 - objects pickle themselves
@@ -54,7 +60,7 @@ def returned(result: object, *, is_json: bool) -> list[wire.Bytes]:
     return wire.frame(Kind.UNSENT, why.encode(errors="replace"))
 
 
-def raised(failure: BaseException) -> list[wire.Bytes]:
+def raised(failure: BaseException, tree: Tree) -> list[wire.Bytes]:
     """Return the frame of an exception, whose traceback begins below the worker's own code."""
     kind, frames = type(failure), failure.__traceback__
     while frames is not None and frames.tb_frame.f_globals.get("__package__") == __package__:
@@ -64,24 +70,26 @@ def raised(failure: BaseException) -> list[wire.Bytes]:
     except Exception:  # noqa: BLE001 - Python's suggestions for a NameError fail on unusual namespaces
         lines = [*traceback.format_tb(frames), f"{kind.__name__}: {_text_of(failure)}\n"]
     text = "".join(lines)[-_MOST_TEXT:]
-    description = json.dumps([kind.__module__, kind.__qualname__, _text_of(failure), text]).encode()
+    description = _as_json([kind.__module__, kind.__qualname__, _text_of(failure), text], tree)
     pickled: wire.Bytes = b""
     with contextlib.suppress(Exception):  # the client makes do with the description
-        pickled = _pickled(failure)
+        pickled = _pickled(failure, tree)
     return wire.frame(
         Kind.RAISED, b"".join(wire.frame(Kind.VALUE, description) + wire.frame(Kind.VALUE, pickled))
     )
 
 
-def _pickled(value: object) -> wire.Bytes:
+def _pickled(value: object, tree: Tree) -> wire.Bytes:
     _Pickler(buffer := wire.BoundedBuffer()).dump(value)
+    if buffer.find(tree.top.encode()) >= 0:
+        _PathPickler(buffer := wire.BoundedBuffer(), tree).dump(value)
     return buffer
 
 
-def _as_json(value: object) -> bytes:
-    if len(data := json.dumps(value).encode()) > wire.MOST_BYTES:
+def _as_json(value: object, tree: Tree) -> bytes:
+    if len(text := json.dumps(value)) > wire.MOST_BYTES:
         raise wire.TooLargeError
-    return data
+    return text.replace(json.dumps(tree.top)[1:-1] + "/" * tree.is_of_windows, "").encode()
 
 
 def _text_of(failure: BaseException) -> str:

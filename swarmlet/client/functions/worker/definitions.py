@@ -1,8 +1,8 @@
 """Rebuilds the functions, classes and variables of the client's program. Its pickles call these functions.
 
-Each exists once in the process of a session, as it does in the client. A later pickle that has it again
-changes it only if it has another version, so what calls have done to it stays until the client changes its
-own. A token names an object of the client, and results refer to that object by it.
+Each function and class exists once in the process of a session, as it does in the client. Each call gives
+them the state in its own pickles, except for what belongs to the initializer. A token names an object of the
+client, and results refer to that object by it.
 """
 
 from __future__ import annotations
@@ -10,37 +10,31 @@ from __future__ import annotations
 import contextlib
 import enum
 import functools
-import os
 import sys
 import typing
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from typing import Any, Final
 
 MAIN: Final = "__main__"
-#: The version of what the initializer has seen or made; nothing replaces it.
-_FIXED: Final = b"fixed"
 
 _copies: dict[Hashable, Any] = {}
 _namespaces: dict[Hashable, dict[str, Any]] = {}
-#: The version of each copy by its token, and of each variable by the id of its namespace and its name.
-_versions: dict[Hashable, bytes] = {}
-#: The objects of the initializer by their numbers in its pickle, and the values of globals by their names.
-_of_initializer: dict[int, Any] = {}
-_of_globals: dict[str, tuple[bytes, Any]] = {}
-#: The worker's directory, before a function changes into another.
-_directory = ["."]
+#: The attributes that each copy had when it was made, by its token.
+_bare: dict[Hashable, frozenset[str]] = {}
+#: Copies by their tokens and variables by the id of their namespace and their name: those that the
+#: initializer has left, those of them that keep their state, and those that this call has got.
+_initial, _lasting, filled = set[Hashable](), set[Hashable](), set[Hashable]()
+#: What this call has added to lists in modules.
+_appended: list[tuple[list[Any], Any]] = []
+#: The objects of the initializer by their numbers in its pickle.
+of_initializer: dict[int, Any] = {}
 #: The token of each copy, by its id.
 tokens: dict[int, Hashable] = {}
-#: The worker's directory as a ``Path``, once it stands for a folder of the client.
-homes: list[Any] = []
-#: The path in that folder of each file that has only its name here.
-own_paths: dict[str, str] = {}
 
 
 def use_main_module() -> None:
     """Let the client's script have this process's ``__main__``, where pickle and typing look for names."""
     _namespaces[MAIN] = vars(sys.modules[MAIN])
-    _directory[0] = os.getcwd()  # noqa: PTH109 - pathlib is slow to import
 
 
 def namespace(token: Hashable, attributes: dict[str, Any]) -> dict[str, Any]:
@@ -53,9 +47,10 @@ def define(token: Hashable, name: str, make: Callable[..., Any], arguments: tupl
     if token not in _copies:
         made = _copies[token] = make(*arguments)
         tokens[id(made)] = token
-        main = _namespaces.get(MAIN)
-        if name and main is not None and _versions.get((id(main), name)) != _FIXED:
-            main[name] = made
+        _bare[token] = frozenset(vars(made))
+    main = _namespaces.get(MAIN)
+    if name and main is not None and (id(main), name) not in _lasting:
+        main[name] = _copies[token]
     return _copies[token]
 
 
@@ -114,65 +109,66 @@ def registered(entries: Iterable[tuple[Any, tuple[str, ...], Any]], function: An
         if isinstance(registry, dict | set):
             registry.update(added)
         elif isinstance(registry, list):
-            registry += [one for one in added if not any(one is there for there in registry)]
+            new = [one for one in added if not any(one is there for there in registry)]
+            registry += new
+            _appended.extend((registry, one) for one in new)
         elif hasattr(registry, "dispatch"):
             for kind, variant in added.items():
                 registry.register(kind, variant)
     return function
 
 
-def fill(copy: Any, content: tuple[Any, Any, bytes, Mapping[str, tuple[bytes, Any]]]) -> None:
+def fill(copy: Any, content: tuple[Any, Any, Mapping[str, Any]]) -> None:
     """Give a function or class its state, and the variables that a function uses their values."""
-    set_state, state, version, variables = content
-    if id(copy) not in tokens or _is_new(tokens[id(copy)], version):
+    set_state, state, variables = content
+    if (token := tokens.get(id(copy))) is None or _is_due(token):
+        for name in vars(copy).keys() - _bare[token] if token else ():
+            if not name.startswith("__"):  # an earlier call may have added it
+                delattr(copy, name)
         set_state(copy, state)
-    for name, (version, value) in variables.items():
-        if _is_new((id(copy.__globals__), name), version) or name not in copy.__globals__:
+    for name, value in variables.items():
+        if _is_due((id(copy.__globals__), name)):
             copy.__globals__[name] = value
+
+
+def _is_due(key: Hashable) -> bool:
+    is_due = key not in _lasting and key not in filled
+    filled.add(key)
+    return is_due
 
 
 def keep(objects: Mapping[int, Any]) -> None:
     """Keep the objects of the initializer's pickle, without the raw data from which they were made."""
-    _of_initializer.update(item for item in objects.items() if type(item[1]) not in (bytes, tuple))
+    of_initializer.update(item for item in objects.items() if type(item[1]) not in (bytes, tuple))
 
 
-def shared(reference: int | tuple[str, bytes, Any]) -> Any:
-    """Return the object that this process has for one of the initializer, or for the value of a global."""
-    if isinstance(reference, int):
-        return _of_initializer[reference]
-    name, version, value = reference
-    if name not in _of_globals or _of_globals[name][0] != version:
-        _of_globals[name] = version, value
-    return _of_globals[name][1]
+def initialize(initializer: Callable[[], object]) -> None:
+    """Call the initializer; its functions and classes, and the globals that it assigns, then last."""
+    before = {key: id(value) for key, value in _list_variables()}
+    initializer()
+    _initial.update(key for key, _ in _list_variables())
+    _lasting.update(_copies, (key for key, value in _list_variables() if before.get(key) != id(value)))
+    _appended.clear()
 
 
-def fix() -> None:
-    """Keep all that is there now, whatever later pickles bring."""
-    names = ((id(one), name) for one in _namespaces.values() for name in one)
-    _versions.update(dict.fromkeys((*_copies, *names), _FIXED))
+def _list_variables() -> list[tuple[tuple[int, str], object]]:
+    return [((id(one), name), value) for one in _namespaces.values() for name, value in one.items()]
 
 
-def _is_new(key: Hashable, version: bytes) -> bool:
-    if _versions.get(key) in {version, _FIXED}:
-        return False
-    _versions[key] = version
-    return True
+def reset() -> None:
+    """Remove the variables of earlier calls, so that the next pickles bring all anew."""
+    filled.clear()
+    for one in _namespaces.values():
+        for name in [name for name in one if not name.startswith("__") and (id(one), name) not in _initial]:
+            del one[name]
+    while _appended:
+        registry, added = _appended.pop()
+        registry[:] = [one for one in registry if one is not added]
 
 
 def original(token: Hashable) -> Any:
     """Return the object with a token. Only the client calls this, in its own way."""
     return _copies[token]
-
-
-def path_in(folder: str, rest: str) -> Any:
-    """Return the path here for one in a folder of the client, which is the folder's token too."""
-    from pathlib import Path  # noqa: PLC0415 - slow to import
-
-    if folder not in _copies:
-        _copies[folder] = Path(_directory[0])
-        tokens[id(_copies[folder])] = folder
-    homes[:] = [_copies[folder]]
-    return _copies[folder] / rest
 
 
 def alias(name: str, parameters: str) -> Any:

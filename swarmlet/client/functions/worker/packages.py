@@ -1,7 +1,5 @@
 """Packs small packages for a running worker, and adds them to its path there."""
 
-# ruff: noqa: PTH100, PTH101, PTH103, PTH104, PTH110, PTH120, PTH123 - pathlib is slow to import
-
 from __future__ import annotations
 
 import importlib

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import gc
+import json
 import os
 import selectors
 import signal
@@ -144,12 +145,14 @@ def _accept(listener: socket.socket, key: str) -> socket.socket | None:
 
 
 def main() -> None:
-    """Serve clients at the workload's port, on this machine alone."""
+    """Serve clients at the workload's port, on this machine alone. The argument is JSON for the tree."""
     key, client = os.environ.pop(wire.KEY_VARIABLE), None
-    sys.path.insert(1, os.getcwd())  # noqa: PTH109 - pathlib is slow to import; own modules are here
+    sys.path.insert(1, os.getcwd())
     with socket.create_server(("127.0.0.1", int(os.environ["SWARM_PORT"]))) as listener:
-        from .sessions import serve  # noqa: PLC0415 - after the port is open, while the client connects
+        from . import project, sessions  # noqa: PLC0415 - after the port is open, while the client connects
 
+        (tree := project.Tree(*json.loads(sys.argv[1]))).lock_targets()
+        serve = partial(sessions.serve, tree)
         gc.freeze()  # a collection in a child would copy all pages
         gc.enable()
         while True:

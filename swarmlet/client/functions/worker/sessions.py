@@ -10,6 +10,7 @@ import contextlib
 import importlib
 import json
 import os
+import pickle
 import select
 import signal
 import socket
@@ -20,7 +21,6 @@ from typing import NoReturn, TypedDict
 from . import calls, packages, project, surroundings, wire
 from .imported import Imported
 from .pieces import Pieces
-from .watch import Watch
 from .wire import Kind
 
 
@@ -84,13 +84,16 @@ class _Process:
         os.waitpid(self._pid, 0)
 
 
-def serve(connection: socket.socket) -> None:
+def serve(tree: project.Tree, connection: socket.socket) -> None:
     """Answer the client's frames until the connection ends, or the process of a session dies."""
     stream, pieces, processes, libraries = _Stream(connection), Pieces(), dict[int, _Process](), list[str]()
     while True:
         kind, body = wire.receive(stream)
         if kind == Kind.PACKAGES:
             packages.add(body)
+            continue
+        if kind == Kind.CHANGES:
+            tree.apply(pickle.loads(body))  # noqa: S301 - the client sends code anyway
             continue
         if kind != Kind.SESSION:
             pieces.change(kind, body)
@@ -100,9 +103,9 @@ def serve(connection: socket.socket) -> None:
             processes.pop(number).end()
         if request["number"] not in processes:
             zone, file = request["surroundings"]["time_zone"], request["surroundings"]["zone_file"]
-            project.use_zone(zone, bytes.fromhex(file))  # first, since libraries read it at their import
+            surroundings.use_zone(zone, bytes.fromhex(file))  # first, since libraries read it at their import
             _import(libraries)
-            processes[request["number"]] = _Process(lambda line: _work(line, stream, pieces, request))  # noqa: B023
+            processes[request["number"]] = _Process(lambda line: _work(line, stream, pieces, request, tree))  # noqa: B023
         outcome = processes[request["number"]].turn()
         if isinstance(outcome, int):
             wire.send(stream, Kind.DIED, [str(outcome).encode()])
@@ -110,13 +113,11 @@ def serve(connection: socket.socket) -> None:
         libraries = outcome
 
 
-def _work(line: _Stream, stream: _Stream, pieces: Pieces, request: Request) -> NoReturn:
-    before, environment, home = {*sys.modules}, dict(os.environ), os.getcwd()  # noqa: PTH109 - slow to import
-    surroundings.take(given := request["surroundings"])
-    top = f"{home}/{project.TREE}" if given["start"] else home
-    watch = Watch(home, top, lambda text: sys.stderr.write(f"warning: {text}\n"))
+def _work(line: _Stream, stream: _Stream, pieces: Pieces, request: Request, tree: project.Tree) -> NoReturn:
+    before, environment, home = {*sys.modules}, dict(os.environ), os.getcwd()
+    surroundings.take(given := request["surroundings"], tree)
     imported = Imported(given["options"], given["own_modules"])
-    caller = calls.Caller(stream, pieces, watch, imported, is_json=request["is_json"])
+    caller = calls.Caller(stream, pieces, tree, imported, is_json=request["is_json"])
     while True:
         wire.receive(line)
         caller.serve()
@@ -130,7 +131,7 @@ def _work(line: _Stream, stream: _Stream, pieces: Pieces, request: Request) -> N
 def _file_of(module: object) -> str:
     with contextlib.suppress(Exception):  # anything may be in ``sys.modules``; a lazy module must stay so
         file: str = object.__getattribute__(module, "__dict__")["__file__"]
-        return os.path.abspath(file)  # noqa: PTH100 - as above
+        return os.path.abspath(file)
     return ""
 
 
@@ -138,8 +139,8 @@ def _has_one_thread() -> bool:
     """Return whether this process has no other thread than that of Arrow's allocator, which may fork."""
     with contextlib.suppress(OSError):
         names = []
-        for thread in os.listdir("/proc/self/task"):  # noqa: PTH208 - as above
-            with open(f"/proc/self/task/{thread}/comm", "rb") as file:  # noqa: PTH123 - as above
+        for thread in os.listdir("/proc/self/task"):
+            with open(f"/proc/self/task/{thread}/comm", "rb") as file:
                 names.append(file.read())
         return len(names) - names.count(b"jemalloc_bg_thd\n") == 1
     return False

@@ -6,11 +6,15 @@ import contextlib
 import logging
 import os
 import sys
-from collections.abc import Iterable, Mapping
+import time
+from collections.abc import Collection, Iterable, Mapping
 from importlib.machinery import ModuleSpec
-from typing import TypedDict
+from typing import Final, TypedDict
 
 from . import definitions, project
+
+#: Whether the user has chosen a time zone for the workers, with ``env``.
+_HAS_ZONE: Final = "TZ" in os.environ
 
 
 class Surroundings(TypedDict):
@@ -18,12 +22,9 @@ class Surroundings(TypedDict):
 
     Attributes:
         package: The package of a script that runs by ``python -m``.
-        script: The path of the script in the worker's directory, though it is not there.
-        links: The further paths of files in that directory, each with the file's own.
-        folder: The folder of the client that the directory stands for, if it has any of its files.
-        start: The client's current directory below that folder, if the files need the project's layout.
-        import_folders: The folders in that layout from which its modules are imported.
-        times: The times of modification of those files, in ns; uploads do not keep them.
+        script: The path of the script in the tree, which may lack it.
+        import_folders: The folders in the tree from which its own modules are imported.
+        own_names: The top-level names of these modules.
         arguments: Its ``sys.argv``.
         log_format: The format of the root logger; empty if logging is not set up.
         log_levels: The levels that loggers were given.
@@ -36,11 +37,8 @@ class Surroundings(TypedDict):
 
     package: str
     script: str
-    links: dict[str, str]
-    folder: str
-    start: str
     import_folders: list[str]
-    times: dict[str, int]
+    own_names: list[str]
     arguments: list[str]
     log_format: str
     log_levels: dict[str, int]
@@ -51,37 +49,49 @@ class Surroundings(TypedDict):
     own_modules: list[str]
 
 
-def take(given: Surroundings) -> None:
+def take(given: Surroundings, tree: project.Tree) -> None:
     """Set this process up."""
-    for path, modified in given["times"].items():
-        with contextlib.suppress(OSError):  # the upload has left it out
-            os.utime(path, ns=(modified, modified))
-    if given["start"]:
-        project.arrange(given["links"], given["start"], given["import_folders"])
-        os.chdir(project.TREE)
-    links = {} if given["start"] else given["links"]
+    use_folders(tree, given["import_folders"], given["own_names"])
     main = vars(sys.modules[definitions.MAIN])
     for name in [name for name in main if not name.startswith("__")]:
         del main[name]
     # multiprocessing does not look for the file of a main module with such a name.
     spec = ModuleSpec(".".join(filter(None, (given["package"], definitions.MAIN))), None)
-    main.update(__spec__=spec, __package__=given["package"], __file__=os.path.abspath(given["script"]))  # noqa: PTH100
+    main.update(__spec__=spec, __package__=given["package"], __file__=tree.top + given["script"])
     definitions.use_main_module()
     sys.argv[:] = given["arguments"]
-    _link(links, given["script"])
-    if given["folder"]:
-        definitions.path_in(given["folder"], "")
-        definitions.own_paths.update((own, path) for path, own in links.items())
-    os.chdir(given["start"] or ".")
     if given["log_format"]:
         with contextlib.suppress(ValueError):  # a format of another style
             logging.basicConfig(format=given["log_format"])
         logging.basicConfig()
     _set_log_levels(given["log_levels"], given["custom_loggers"])
-    own = {one.removesuffix(".py") for one in os.listdir() if _is_module(one)}  # noqa: PTH208 - as below
-    for name in own & sys.stdlib_module_names:
+    for name in sys.stdlib_module_names.intersection(given["own_names"]):
         sys.modules.pop(name, None)  # the worker has imported the standard one
     _seed()
+
+
+def use_folders(tree: project.Tree, import_folders: Iterable[str], own_names: Collection[str]) -> None:
+    """Enter the working folder, and import own modules as the client does; their bytecode can be kept."""
+    os.chdir(tree.start)
+    sys.path[:0] = folders = [tree.top + folder for folder in import_folders]
+    for folder in folders:  # libraries search these, and would miss one without an imported module
+        project.add_missing(folder)
+    for place in (f"{folder}/{name}" for folder in folders for name in own_names):
+        inside = (one for one, _, files in os.walk(place) if any(name.endswith(".py") for name in files))
+        for folder in [place.rpartition("/")[0]] if os.path.isfile(f"{place}.py") else [*inside]:
+            project.add_folder(f"{folder}/__pycache__")
+
+
+def use_zone(name: str, file: bytes) -> None:
+    """Use the client's time zone: by its name if the node knows that, else from a copy of its file."""
+    if not name or _HAS_ZONE:
+        return
+    if file and not os.path.isfile(f"/usr/share/zoneinfo/{name}"):
+        name = os.path.abspath(f".zone-{hash(file):x}")
+        with contextlib.suppress(FileExistsError), open(name, "xb") as copy:
+            copy.write(file)
+    os.environ["TZ"] = name
+    time.tzset()
 
 
 def _set_log_levels(levels: Mapping[str, int], custom: Iterable[str]) -> None:
@@ -101,18 +111,6 @@ def _set_log_levels(levels: Mapping[str, int], custom: Iterable[str]) -> None:
 
     if waiting:
         vars(manager)["getLogger"] = with_level
-
-
-def _is_module(name: str) -> bool:
-    return name.endswith(".py") or os.path.exists(f"{name}/__init__.py")  # noqa: PTH110 - pathlib is slow to import
-
-
-def _link(links: Mapping[str, str], script: str) -> None:
-    for path, own in (*links.items(), (script, "")):
-        with contextlib.suppress(OSError):  # an earlier session has made it
-            os.makedirs(os.path.dirname(path) or ".", exist_ok=True)  # noqa: PTH103, PTH120 - as above
-            if own:
-                os.symlink(os.path.abspath(own), path)  # noqa: PTH100, PTH211 - as above
 
 
 def _seed() -> None:

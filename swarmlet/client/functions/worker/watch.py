@@ -1,91 +1,84 @@
-"""Notices what the user's code looks for in vain on a node, and which files it leaves there.
+"""Notices the files and environment variables that code looks for in vain on a node.
 
-Only the client knows whether that differs from its own machine, so it gets the findings and decides on the
-warnings (``differences.py``). Dask's workers get this file too, so it imports nothing of Swarmlet.
+Only the client knows whether it has them, so it gets the findings and decides (``differences.py``).
 """
-
-# ruff: noqa: PTH109, PTH110, PTH117, PTH118, PTH207 - pathlib is slow to import
 
 from __future__ import annotations
 
+import builtins
 import contextlib
 import functools
+import io
 import os
 import sys
-import time
-from collections.abc import Callable, Iterator
-from itertools import islice, takewhile
+from collections.abc import Callable
 from typing import Any, Final
 
-#: The kinds of findings: a variable that is not set, a path that does not exist, a pattern without a match, a
-#: file that was written, and a value in one of the user's modules (``module_state.py``).
-VARIABLE, PATH, PATTERN, WRITTEN, VALUE = "variable", "path", "pattern", "written", "value"
-#: A kind, a name and a detail. The detail of an absolute path is that path from the first current directory.
+from .project import Tree
+
+#: The kinds of findings: a variable that is not set, a value in one of the user's modules, and a path or a
+#: pattern that leads to nothing, in the tree or outside it.
+VARIABLE, VALUE, PATH, PATTERN, OUTER_PATH, OUTER_PATTERN = (
+    "variable",
+    "value",
+    "path",
+    "pattern",
+    "outer path",
+    "outer pattern",
+)
+#: A kind, a name as the client has it, and the checksum of a value (``module_state.py``).
 Finding = tuple[str, str, str]
 
 #: The audit events of searches that find nothing, and raise nothing, in a folder that does not exist.
 _SEARCHES: Final = frozenset({"glob.glob/2", "os.walk", "pathlib.Path.glob", "pathlib.Path.rglob"})
 _PATH_TESTS: Final = frozenset({"exists", "is_dir", "is_file", "isdir", "isfile"})
 _VARIABLE_READS: Final = frozenset({"", "__contains__", "get", "getenv", "setdefault"})
-#: Code looks here to find out what a node has.
-_OF_THE_NODE: Final = ("/dev/", "/proc/", "/sys/")
-#: Folders that hold no results; ``tmp`` is the workload's ``TMPDIR``.
-_SCRATCH: Final = frozenset({"__pycache__", "dask-scratch-space", "swarmlet", "tmp"})
-_MOST_WARNINGS, _MOST_FINDINGS, _MOST_FILES = 3, 100, 1000
-#: The pause between two looks for written files, as a multiple of the time that one takes.
-_PAUSE_FACTOR: Final = 100
-#: The clock of file times may be this much behind.
-_TICK_NS: Final = 20 * 10**6
+#: The findings that are remembered, so that they are reported once.
+_MOST_SEEN: Final = 10_000
 
 
 class Watch:
-    """Watches the user's code in this process. Create it in the directory in which that code starts.
+    """Watches the code in this process.
 
-    Args:
-        home: The worker's directory.
-        top: The folder in it that stands for the top of the project.
-        warn: Takes the warnings that need no decision of the client.
+    Outside the tree only the user's own code counts: libraries try many things there on purpose.
     """
 
-    def __init__(self, home: str, top: str, warn: Callable[[str], object]) -> None:
-        self._home, self._top, self._start, self._warn = home, top, os.getcwd(), warn
-        self._seen = {kind: set[str]() for kind in (VARIABLE, PATH, PATTERN)}
-        self._warned = set[str]()
+    def __init__(self, tree: Tree) -> None:
+        self._tree = tree
+        self._seen = set[Finding]()
         self._findings: list[Finding] = []
-        self.accept_files()
+        self._last: tuple[int, Finding] | None = None
         self._watch_searches()
-        self._watch_path_tests()
+        os.stat = self._watch_files(os.stat, "os", lambda called, _: called in _PATH_TESTS)
+        for functions in (os.supports_dir_fd, os.supports_fd, os.supports_follow_symlinks):
+            functions.add(os.stat)
+        io.open = builtins.open = self._watch_files(io.open, "io", lambda _, mode: "r" in mode)
         self._watch_variables()
-
-    def accept_files(self) -> None:
-        """Report only the files that are written from now on."""
-        self._files = {*islice(_files_in(self._top), _MOST_FILES)}
-        self._since_ns, self._next_look = time.time_ns() - _TICK_NS, 0.0
-
-    def is_due(self) -> bool:
-        """Return whether :meth:`findings` may have something new."""
-        return bool(self._findings) or time.monotonic() >= self._next_look
 
     def findings(self) -> list[Finding]:
         """Return the findings since the last call."""
-        if (began := time.monotonic()) >= self._next_look:
-            used_s = time.thread_time()
-            changed = {*islice(_files_in(self._top), _MOST_FILES)} - self._files
-            self._next_look = began + _PAUSE_FACTOR * (time.thread_time() - used_s)
-            if written := [path for path, time_ns, _ in changed if time_ns >= self._since_ns]:
-                self._findings.append((WRITTEN, os.path.relpath(min(written), self._start), ""))
-                self._next_look = float("inf")
-        found, self._findings = self._findings, []
+        found, self._findings, self._last = self._findings, [], None
         return found
 
-    def _is_new(self, kind: str, name: str) -> bool:
-        seen = self._seen[kind]
-        if is_new := name not in seen and len(seen) < _MOST_FINDINGS:
-            seen.add(name)
-        return is_new
+    def excuse(self, failure: BaseException) -> None:
+        """Forget a miss whose exception has ended its call, so that it has misled nothing."""
+        if self._last and self._last[0] == id(failure) and isinstance(failure, OSError | KeyError):
+            with contextlib.suppress(ValueError):
+                self._findings.remove(self._last[1])
+                self._seen.discard(self._last[1])
 
-    def _add(self, kind: str, name: str) -> None:
-        self._findings.append((kind, name, os.path.relpath(name, self._start) if os.path.isabs(name) else ""))
+    def _add(self, finding: Finding, failure: BaseException | None = None) -> None:
+        if finding not in self._seen:
+            self._seen = self._seen if len(self._seen) < _MOST_SEEN else set()
+            self._seen.add(finding)
+            self._findings.append(finding)
+            self._last = id(failure), finding
+
+    def _describe(self, path: str, kinds: tuple[str, str], *, is_own: bool) -> Finding | None:
+        """Return the finding for a path or a pattern, if it counts; in the tree it has the first kind."""
+        if (whole := os.path.abspath(path)).startswith(f"{self._tree.top}/"):
+            return kinds[0], self._tree.to_client(whole), ""
+        return (kinds[1], whole, "") if is_own else None
 
     def _watch_searches(self) -> None:
         """Wrap ``sys.audit``. A real audit hook would run for each ``id()``, which slows ``deepcopy``."""
@@ -94,46 +87,35 @@ class Watch:
         @functools.wraps(audit)
         def watched(event: str, /, *arguments: Any) -> None:
             audit(event, *arguments)
-            if event in _SEARCHES and self._users_call() is not None:
+            if event in _SEARCHES and (caller := self._find_caller()):
+                import glob  # noqa: PLC0415 - few functions search
+
                 with contextlib.suppress(Exception):  # it would end the search
-                    self._check_search(*_searched(event, arguments))
+                    root, pattern = _read_search(event, arguments)
+                    whole = os.path.join(glob.escape(root), pattern)
+                    finding = self._describe(whole, (PATTERN, OUTER_PATTERN), is_own=caller[1])
+                    if finding and finding not in self._seen and not any(glob.iglob(whole, recursive=True)):
+                        self._add(finding)
 
         sys.audit = watched
 
-    def _check_search(self, root: str, pattern: str) -> None:
-        import glob  # noqa: PLC0415 - few functions search
+    def _watch_files(self, function: Any, module: str, counts: Callable[[str, str], bool]) -> Any:
+        """Wrap a function of paths; ``counts`` gets the standard function around it, and the mode."""
 
-        fixed = takewhile(frozenset("*?[").isdisjoint, pattern.split("/")[:-1])
-        folder = os.path.join(root, "/".join(fixed)).rstrip("/")
-        if folder.startswith(_OF_THE_NODE):
-            return
-        if os.path.exists(folder or "."):
-            whole = os.path.join(glob.escape(root), pattern)
-            if self._is_new(PATTERN, whole) and not any(glob.iglob(whole, recursive=True)):
-                self._add(PATTERN, whole)
-        elif folder not in self._warned and len(self._warned) < _MOST_WARNINGS:
-            self._warned.add(folder)
-            self._warn(
-                f"a search found nothing, because {folder} does not exist on the node: send the folder"
-                " with  files=[...],  and use a relative path"
-            )
-
-    def _watch_path_tests(self) -> None:
-        stat = os.stat
-
-        @functools.wraps(stat)
-        def watched(path: Any, **options: Any) -> os.stat_result:
+        @functools.wraps(function)
+        def watched(*arguments: Any, **options: Any) -> Any:
             try:
-                return stat(path, **options)
-            except (FileNotFoundError, PermissionError):
-                if self._users_call() in _PATH_TESTS and self._is_new(PATH, name := os.fsdecode(path)):
-                    self._add(PATH, name)
+                return function(*arguments, **options)
+            except (FileNotFoundError, PermissionError) as failure:
+                caller, mode = self._find_caller(), options.get("mode", [*arguments, "r", "r"][1])
+                if caller and counts(caller[0], mode) and not isinstance(failure.filename, int | None):
+                    path = os.fsdecode(failure.filename)
+                    if finding := self._describe(path, (PATH, OUTER_PATH), is_own=caller[1]):
+                        self._add(finding, failure)
                 raise
 
-        watched.__module__ = "os"
-        os.stat = _Builtin(watched)
-        for functions in (os.supports_dir_fd, os.supports_fd, os.supports_follow_symlinks):
-            functions.add(os.stat)
+        watched.__module__ = module
+        return _Builtin(watched)
 
     def _watch_variables(self) -> None:
         kind: Any = type(os.environ)
@@ -142,59 +124,50 @@ class Watch:
         def watched(environment: Any, name: Any) -> Any:
             try:
                 return look_up(environment, name)
-            except KeyError:
-                if self._users_call() in _VARIABLE_READS and self._is_new(VARIABLE, os.fsdecode(name)):
-                    self._add(VARIABLE, os.fsdecode(name))
+            except KeyError as failure:
+                if (caller := self._find_caller()) and caller[1] and caller[0] in _VARIABLE_READS:
+                    self._add((VARIABLE, os.fsdecode(name), ""), failure)
                 raise
 
         kind.__getitem__ = watched
 
-    def _users_call(self) -> str | None:
-        """Return the standard function through which the user's code has called a wrapper; empty for none.
+    def _find_caller(self) -> tuple[str, bool] | None:
+        """Return the standard function through which code has called a wrapper, and whether it is the user's.
 
-        Return ``None`` if the caller is a library: those try many things on purpose.
+        Return ``None`` for the worker's own calls.
         """
         frame, called = sys._getframe(2), ""  # noqa: SLF001 - documented, and ``inspect`` is slow to import
         while (module := str(frame.f_globals.get("__name__"))).partition(".")[0] in sys.stdlib_module_names:
-            if frame.f_back is None:
+            if frame.f_back is None or module in {"linecache", "tokenize"}:  # these only show source
                 return None
             frame, called = frame.f_back, frame.f_code.co_name
-        file = frame.f_code.co_filename
-        is_own = file.startswith(f"{self._home}/") and not file.startswith(f"{self._home}/.packages/")
-        return called if (is_own and module != __name__) or module == "__main__" else None
+        if frame.f_globals.get("__package__") == __package__:
+            return None
+        return called, module == "__main__" or frame.f_code.co_filename.startswith(f"{self._tree.top}/")
 
 
 class _Builtin(staticmethod):  # type: ignore[type-arg] # not generic at run time
-    """Replaces a function of ``os``. Like that, it never becomes a method, and is pickled by its name."""
+    """Replaces a built-in function. Like that, it never becomes a method, and is pickled by its name."""
 
     def __reduce__(self) -> str:
         return self.__func__.__name__
 
 
 def advice_for(failure: BaseException) -> str:
-    """Return the next step after an exception that may come of a file which only the client has."""
-    is_absolute = os.path.isabs(str(getattr(failure, "filename", "")))
-    if isinstance(failure, FileNotFoundError) or (isinstance(failure, PermissionError) and is_absolute):
-        way = ", at paths relative to your working directory" * is_absolute
-        return f"the node has only the local files that you list in  files=[...]{way}"
+    """Return the next step after an exception that may come of the node's files."""
+    if isinstance(failure, PermissionError):
+        return 'the project is read-only on the nodes: list a folder to write into, as in  outputs=["out"]'
+    if isinstance(failure, FileNotFoundError):
+        return (
+            "the nodes have the files that Git does not ignore: send others with  files=[...],  and list the"
+            " folders to write into in  outputs=[...]"
+        )
     return ""
 
 
-def _searched(event: str, arguments: tuple[Any, ...]) -> tuple[str, str]:
+def _read_search(event: str, arguments: tuple[Any, ...]) -> tuple[str, str]:
     """Return the folder in which a search starts, and its pattern."""
     if event == "glob.glob/2":
         return os.fsdecode(arguments[2] or ""), os.fsdecode(arguments[0])
     pattern = "*" if event == "os.walk" else os.fsdecode(arguments[1])
     return os.fsdecode(arguments[0]), f"**/{pattern}" if event.endswith("rglob") else pattern
-
-
-def _files_in(top: str) -> Iterator[tuple[str, int, int]]:
-    """Yield the files that may be results, upper ones first, each with its time of change and its size."""
-    folders = [top]
-    for folder in folders:
-        with contextlib.suppress(OSError), os.scandir(folder) as entries:
-            for entry in (one for one in entries if one.name[0] != "." and one.name not in _SCRATCH):
-                if entry.is_dir(follow_symlinks=False):
-                    folders.append(entry.path)
-                elif not entry.is_symlink():
-                    yield entry.path, entry.stat().st_ctime_ns, entry.stat().st_size

@@ -20,7 +20,8 @@ HEAD: Final = struct.Struct("!BQ")
 MOST_BYTES: Final = 10**9
 #: Calls or results that are sent together end after this many bytes.
 CHUNK_BYTES: Final = 4 * 10**6
-MOST_FRAME_BYTES: Final = MOST_BYTES + 2 * CHUNK_BYTES
+#: A result may come with as many bytes of files.
+MOST_FRAME_BYTES: Final = 2 * (MOST_BYTES + CHUNK_BYTES)
 #: Seconds between signs of life of a worker.
 PING_S: Final = 2.0
 KEY_VARIABLE: Final = "SWARM_WORKER_KEY"
@@ -28,6 +29,8 @@ KEY_VARIABLE: Final = "SWARM_WORKER_KEY"
 OUT_OF_MEMORY: Final = "out of memory"
 NOT_AWAITED: Final = "the function is async, and nothing has awaited it"
 NOT_RUN: Final = "it is a generator, which has not run"
+STILL_OPEN: Final = "is still open"
+OUTPUTS_TOO_LARGE: Final = "the files that it wrote have more than 1 GB"
 #: Bytes of the name of a piece.
 NAME_BYTES: Final = 16
 _NONCE_BYTES: Final = 32
@@ -45,7 +48,7 @@ class Kind(enum.IntEnum):
     DROP = enum.auto()  # the names of pieces that are no longer needed
     INITIALIZE = enum.auto()  # a pickle: a function without arguments, whose globals later functions share
     FUNCTION = enum.auto()  # a pickle: the function of the next calls
-    FRESH_FUNCTION = enum.auto()  # the same, but it is unpickled for each call
+    FRESH_FUNCTION = enum.auto()  # the same, but calls could change it, so it is unpickled for each
     CALLS = enum.auto()  # a pickle for each call, with its arguments (``Form``)
     RESULTS = enum.auto()  # a frame for each of the first calls; the others have not begun
     VALUE = enum.auto()  # a pickle in one part, or a result
@@ -58,6 +61,9 @@ class Kind(enum.IntEnum):
     DIED = enum.auto()  # the exit code of the process that called the function, negative for a signal
     PACKAGES = enum.auto()  # before the first session: further packages (``packages.py``)
     FINDINGS = enum.auto()  # before results: JSON with what may differ from the client (``watch.py``)
+    CHANGES = enum.auto()  # a pickle with changes of the project (``project.py``)
+    OUTPUTS = enum.auto()  # JSON with the folders that the next calls find in the outputs
+    FILES = enum.auto()  # a frame with the path and one with the content of each output, then the outcome
 
 
 class Form:

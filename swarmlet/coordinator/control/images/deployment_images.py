@@ -26,7 +26,7 @@ from swarmlet.model.low_data import LONG_LEASE
 from swarmlet.model.records import NodeRecord, WorkloadRecord
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.steps import all_images
-from swarmlet.model.warning_classes import Harmless, Tolerated
+from swarmlet.model.warning_classes import Harmless
 from swarmlet.model.workload import WorkloadSpec
 
 #: Seconds between two lines of progress.
@@ -103,8 +103,8 @@ async def fetched(
     """Yield the progress of some errands every second, and then what they found.
 
     Raises:
-        SwarmletError: ``SWL-529`` with each image that is missing or for another processor; with ``pull``
-            also each whose registry does not answer.
+        SwarmletError: ``SWL-529`` with each image that is missing or for another processor, and each that
+            is to be pulled anew but cannot be now.
     """
     survey = Survey(services)
     running = asyncio.ensure_future(_judged(survey, app, errands, pull=pull))
@@ -171,19 +171,10 @@ async def _judged(survey: Survey, app: str, errands: Sequence[PullTask], *, pull
     outcomes = await survey.run(errands)
     found = tuple(outcome.finding for outcome in outcomes if outcome.finding is not None)
     failed = [outcome for outcome in outcomes if outcome.failure is not None]
-    # What only a file wants pulled goes on with the image that its node has.
-    passed = [one for one in failed if one.errand.anew and (one.is_unasked or not pull)]
+    if refused := [one for one in failed if one.errand.anew or not one.may_pass]:
+        raise _refusal(app, refused, _missing(failed), pull=pull)
+    waiting = [one for one in failed if not one.is_unasked]
     warnings = [
-        Tolerated.OTHER_IMAGE.note(f"the image of {one.errand.spec.own_name} was not updated: {one.trouble}")
-        for one in passed
-    ]
-    others = [one for one in failed if one not in passed]
-    others += await survey.run([one.errand._replace(anew=False) for one in passed])
-    refused = [one for one in others if one.failure is not None and (one.errand.anew or not one.may_pass)]
-    if refused:
-        raise _refusal(app, refused, _missing(others))
-    waiting = [one for one in others if one.may_pass and not one.is_unasked]
-    warnings += [
         Harmless.STATE.note(f"{one.errand.spec.own_name} will wait for its image: {one.trouble}")
         for one in waiting
     ]
@@ -199,18 +190,18 @@ def _missing(outcomes: Iterable[Outcome]) -> tuple[str, ...]:
     )
 
 
-def _refusal(app: str, refused: Sequence[Outcome], missing: Iterable[str]) -> SwarmletError:
+def _refusal(app: str, refused: Sequence[Outcome], missing: Iterable[str], *, pull: bool) -> SwarmletError:
     """Return one error for all images that cannot be used, with a way on for each kind of them."""
     problems = "".join(f"\n  {one.errand.spec.own_name}: {one.trouble}" for one in refused)
-    hints = "; ".join(dict.fromkeys(map(_hint, refused)))
+    hints = "; ".join(dict.fromkeys(_hint(one, pull=pull) for one in refused))
     return error(
         Code.IMAGES_UNUSABLE, app=app or "the file", problems=problems, hint=hints, missing=" ".join(missing)
     )
 
 
-def _hint(outcome: Outcome) -> str:
+def _hint(outcome: Outcome, *, pull: bool) -> str:
     if outcome.may_pass:
-        return "try again later, or deploy without --pull"
+        return f"try again later, or deploy without {'--pull' if pull else 'the pull policy in the file'}"
     if outcome.failure is not None and outcome.failure.code == Code.OTHER_PROCESSOR:
         processor, made_for = (outcome.failure.fields[name] for name in ("processor", "made_for"))
         return f"specify an image for {processor}, or select another node with  platform: linux/{made_for}"

@@ -50,7 +50,7 @@ from swarmlet.model.pulls import Finding
 from swarmlet.model.records import WorkloadRecord
 from swarmlet.model.requests import DeployRequest
 from swarmlet.model.volumes import NodeVolumes
-from swarmlet.model.warning_classes import Harmless, Tolerated, WarningText
+from swarmlet.model.warning_classes import Chosen, Harmless, WarningText
 from swarmlet.model.workload import WorkloadSpec, longest_stop_s, pinned_image
 
 #: The replicas of a restore, by the uids of their nodes.
@@ -349,7 +349,7 @@ async def _fetch_images(
     """Bring the images of a restore to the nodes of its volumes; return the digests that they go by.
 
     Raises:
-        SwarmletError: A node cannot have an image.
+        SwarmletError: A node cannot have an image, or has another one by its name.
     """
     found: list[Finding] = []
     for spec in specs:
@@ -370,14 +370,13 @@ async def _fetch_images(
                     Harmless.FAILS_OPENLY.note(f"{spec.own_name} will not start: {fetched.failure.what}")
                 )
             elif (request.identities or {}).get(spec.own_name, fetched.identity) != fetched.identity:
-                job.warn(
-                    Tolerated.OTHER_IMAGE.note(
-                        f"{spec.own_name} will run a different image than the one that wrote its data:"
-                        f" {spec.image} did not come from a registry, and refers to a different image on"
-                        f" {context.services.cluster.called(node_uid)}. To include an image in backups, run"
-                        "  stratoswarm image push IMAGE  before you deploy"
-                    )
+                difference = (
+                    f"{spec.own_name} would run a different image than the one that wrote its data:"
+                    f" {spec.image} did not come from a registry, and refers to a different image on"
+                    f" {context.services.cluster.called(node_uid)}. To include an image in backups, run"
+                    "  stratoswarm image push IMAGE  before you deploy"
                 )
+                job.warn(Chosen.PARTIAL.note(difference, is_chosen=bool(request.partial)))
     return tuple(found)
 
 

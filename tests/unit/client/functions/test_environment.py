@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 import functools
-import subprocess
-import tarfile
 from importlib import metadata
-from io import BytesIO
 from pathlib import Path
 
 import pytest
 
 from swarmlet.client.deploy import pip
-from swarmlet.client.environment import imports, installed, own_files, requirement_sources
+from swarmlet.client.environment import imports, installed, requirement_sources
 from swarmlet.client.functions.pickling import function_of
 from swarmlet.client.functions.worker import calls
 
@@ -56,17 +53,6 @@ def test_imports_are_followed_through_own_modules_alone(tmp_path: Path) -> None:
     assert needed == ({"yaml"}, own, {"nowhere"}, {"yaml", "nowhere"}, {})
 
 
-def test_a_package_travels_without_hidden_compiled_and_ignored_files(tmp_path: Path) -> None:
-    names = ("__init__.py", "_version.py", "data/a.txt", "data/b.csv", ".env", "fast.so", "__pycache__/a.pyc")
-    write(tmp_path, {".gitignore": "*.csv\n_version.py\n"} | {f"shop/{name}": "" for name in names})
-    subprocess.run(["git", "init", "-q"], cwd=tmp_path, check=True)
-    warnings: list[str] = []
-    (package,) = own_files.packed({"shop": [tmp_path / "shop"]}, warnings.append)
-    with tarfile.open(fileobj=BytesIO(b"".join(package.read()))) as archive:
-        assert archive.getnames() == ["__init__.py", "_version.py", "data", "data/a.txt"]
-    assert ("data/b.csv in" in warnings[0], "fast.so is compiled" in warnings[1]) == (True, True)
-
-
 def test_installed_versions_are_pinned_with_what_they_need_on_linux() -> None:
     def pin(name: str) -> str:
         return f"{name}=={metadata.version(name)}"
@@ -88,7 +74,7 @@ def test_the_argument_comes_before_the_block_and_that_before_what_is_installed(t
     assert requirement_sources.chosen(None, script, ["yaml"], print).requirements == ("apples==1",)
     script.write_text("")
     source = requirement_sources.chosen(None, script, ["yaml"], print)
-    assert source == ((f"pyyaml=={metadata.version('pyyaml')}",), "this environment", ())
+    assert source == ((f"pyyaml=={metadata.version('pyyaml')}",), "this environment", (), set())
 
 
 def test_a_cached_function_of_the_program_travels_by_value_and_one_of_a_module_by_its_name() -> None:

@@ -11,7 +11,7 @@ class Stateless:
 
 
 def test_an_object_is_freed_once_its_call_is_pickled() -> None:
-    value, notes = Stateless(), Notes(has_versions=True)
+    value, notes = Stateless(), Notes()
     reference = weakref.ref(value)
     function, arguments = function_of(value.method, notes), arguments_of("a call", [value], {}, notes)
     del value

@@ -11,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swarmlet.client.functions.outcomes import Source, decode
+from swarmlet.client.functions.outputs import Outputs
 from swarmlet.client.functions.worker import wire
 
 
@@ -24,7 +25,9 @@ def test_frames_come_apart_as_they_were_and_anything_else_is_a_lost_connection(b
 
 @given(st.sampled_from(wire.Kind), st.binary())
 def test_any_bytes_are_a_value_or_an_error(kind, body) -> None:
-    failure = decode(kind, memoryview(body), "input 0", Source("pi", {}, is_json=True)).failure
+    failure = decode(
+        kind, memoryview(body), "input 0", Source("pi", {}, is_json=True, outputs=Outputs(()))
+    ).failure
     assert failure is None or "pi" in str(failure)
 
 
