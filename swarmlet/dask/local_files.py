@@ -14,7 +14,7 @@ from swarmlet.client.environment.places import Places
 from swarmlet.errors import usage_error
 
 
-class ProjectFileSystem(LocalFileSystem):  # type: ignore[misc] # it has no types
+class ProjectFileSystem(LocalFileSystem):
     """The local files. Arrow uses a class of another name instead of opening paths itself.
 
     A node unpickles it as its own file system, which finds these paths in its copy of the project.

@@ -374,7 +374,7 @@ def _look_like_the_client(layout: Layout) -> project.Tree:
     (tree := project.Tree(layout.start, layout.targets)).lock_targets()
     surroundings.use_folders(tree, layout.import_folders, layout.own_names)
 
-    class NodeFileSystem(LocalFileSystem):  # type: ignore[misc] # it has no types
+    class NodeFileSystem(LocalFileSystem):
         """Dask's readers and writers make each path absolute on the client."""
 
         @classmethod

@@ -12,6 +12,12 @@ _BARS = {
     "calls": ("Swarm.map, 1,000 short calls", "LocalCluster", 0.3, "two warm workers each"),
     "first": ("Swarm.map, to its first result", "LocalCluster's start", 0.1, "no worker runs before"),
     "cold": ("the same, in a new program and cluster", "LocalCluster's start", None, "once, with imports"),
+    "project": (
+        "a second map in an unchanged project of 2,000 files",
+        "a bare script",
+        1.5,
+        "to its first result; the project is a Git repository",
+    ),
     "memory": (
         "an executor's client after 40 calls with the same 50 MB",
         "ProcessPoolExecutor",
@@ -38,7 +44,7 @@ def figures(plan: Plan) -> Iterator[Figure]:
     if plan.trial:
         yield Figure("Swarm.map", None, "s", note="a trial fetches no packages")
         return
-    lines = measure_pair(plan, "map_pair.py") + measure_pair(plan, "costs_pair.py")
+    lines = [line for name in ("map", "project", "costs") for line in measure_pair(plan, f"{name}_pair.py")]
     for name, (title, peer, bar, note) in _BARS.items():
         pairs = [(line[1], line[2]) for line in lines if line[0] == name]
         yield compared(title, pairs, "MB" if name == "memory" else "s", peer, at_most=bar, note=note)

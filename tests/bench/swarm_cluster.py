@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 import venv
@@ -54,9 +55,10 @@ def measure_pair(plan: Plan, program: str) -> list[list]:
             world.device(f"worker-{number}", token=token)
         for number in range(_AGENTS):
             world.wait_state(f"worker-{number}", "ready")
-        script = Path(__file__).with_name(program)
+        (folder := plan.directory / "programs").mkdir(exist_ok=True)  # outside this repository
+        script = shutil.copy(Path(__file__).with_name(program), folder)
         env = os.environ | {
-            "PYTHONPATH": str(script.parents[2]),
+            "PYTHONPATH": str(Path(__file__).parents[2]),
             "STRATOSWARM_DATA_DIR": str(world.cluster_dir),
             "UV": str(Path(sys.executable).with_name("uv")),
             "XDG_CACHE_HOME": str(plan.directory / "cache"),

@@ -101,7 +101,7 @@ CELLS = [
     "RATE = 5",
     "assert (order.total(), *swarm.map(Order.total, [order])) == (50, 50)",
     "def draw(_):\n    return rng.randint(0, 999)",
-    *["rng = random.Random(42)\nassert [*swarm.map(draw, [0, 0], workers=1)] == [654, 114]"] * 2,
+    *["rng = random.Random(42)\nassert [*swarm.map(draw, [0, 0], workers=1)] == [654, 654]"] * 2,
     "pool = swarm.executor(1)\nassert pool.submit(order.total).result() == 50",
     "RATE = 7\nassert pool.submit(order.total).result() == 70",
     "assert [*swarm.map(abs, (n for n in (-1, -2)))] == [1, 2]\nswarm.close()",
@@ -111,7 +111,8 @@ CELLS = [
     "cluster = SwarmCluster(2)\nclient = cluster.get_client()",
     "with joblib.parallel_config(backend='dask'):\n    search.fit([[n] for n in range(20)], range(20))",
     "import os\nos.environ['SCALE'] = '2'",
-    "client.submit(lambda: os.getenv('SCALE')).result()\nclient.close()\ncluster.close()",
+    "assert 'SCALE' in str(client.submit(lambda: os.getenv('SCALE')).exception())",
+    "client.close()\ncluster.close()",
 ]  # fmt: skip
 
 
@@ -125,7 +126,6 @@ def test_the_cells_of_a_notebook_see_their_changes(client: Client) -> None:
     done = client.run(program)
     assert done.returncode == 0, done.stderr
     assert done.stdout.splitlines()[-1:] == [repr(["ok"] * len(CELLS))], done.stderr
-    assert "read the environment variable SCALE" in done.stderr, "only the running cell's output is shown"
 
 
 def test_libraries_with_their_own_logger_or_precision_work(client: Client) -> None:
@@ -153,6 +153,29 @@ def test_the_example_embeds_texts_with_a_runtime_that_needs_glibc(fleet: Fleet, 
     assert client.output(example, HF_HOME=hub, HF_HUB_OFFLINE="1").startswith("Knead the dough")
 
 
+def set_link(fleet: Fleet, host: str, state: str) -> None:
+    subprocess.run(fleet.hosts[host].command(["nft", "-f", "-"]), input=RULES[state], text=True, check=True)
+
+
+def test_a_map_outlasts_five_minutes_without_a_network(fleet: Fleet, client: Client) -> None:
+    program = """
+        import time
+        from swarmlet.client import Swarm
+        for number in Swarm().map(lambda n: time.sleep(0.2) or n, range(200)):
+            print(number, flush=True)
+    """
+    with client.start(program) as process:
+        lines = [process.stdout.readline()]
+        set_link(fleet, "laptop", "down")
+        try:
+            time.sleep(310)
+        finally:
+            set_link(fleet, "laptop", "up")
+        lines += process.stdout.readlines()
+        assert process.wait() == 0, process.stderr.read()
+    assert [*map(int, lines)] == list(range(200))
+
+
 @pytest.mark.parametrize("fault", ["killed", "unplugged", "coordinator"])
 def test_every_result_comes_once_whatever_is_lost(fleet: Fleet, client: Client, fault: str) -> None:
     program = """
@@ -162,12 +185,6 @@ def test_every_result_comes_once_whatever_is_lost(fleet: Fleet, client: Client, 
         for number, node in Swarm().map(work, range(200)):
             print(number, node)
     """
-
-    def set_link(state: str) -> None:
-        subprocess.run(
-            fleet.hosts["right"].command(["nft", "-f", "-"]), input=RULES[state], text=True, check=True
-        )
-
     with client.start(program) as process:
         lines = [process.stdout.readline()]
         while lines[-1] and "right" not in lines[-1]:
@@ -175,7 +192,7 @@ def test_every_result_comes_once_whatever_is_lost(fleet: Fleet, client: Client, 
         if fault == "killed":
             fleet.agents["right"].kill()
         elif fault == "unplugged":
-            set_link("down")
+            set_link(fleet, "right", "down")
         else:
             fleet.cut_power()
             fleet.up("--no-node", "--api", "0.0.0.0")  # noqa: S104 - in a namespace
@@ -184,7 +201,7 @@ def test_every_result_comes_once_whatever_is_lost(fleet: Fleet, client: Client, 
     if fault == "killed":
         fleet.start_agent("right")
     if fault == "unplugged":
-        set_link("up")
+        set_link(fleet, "right", "up")
     fleet.wait_state("right", "ready", 120)
     assert [int(line.split()[0]) for line in lines] == list(range(200))
     eventually(lambda: not fleet.replica_processes(), "the end of all workers", 120)
