@@ -86,7 +86,7 @@ class Project:
     def _list(self) -> Listing:
         covered = [str(Path(self.places.start, target)) for target in self.targets]
         listing = list_project(self.places, self._modules, covered)
-        newest_s = max((max(stamp[2:]) for stamp in listing.stamps.values() if stamp), default=0) / 1e9
+        newest_s = max((max(stamp[2:]) for stamp in listing.stamps.values()), default=0) / 1e9
         if 0 < (left_s := newest_s + _TICK_S - time.time()) <= _TICK_S:
             time.sleep(left_s)  # so the next change gets another stamp
         return listing

@@ -10,6 +10,7 @@ import stat
 import subprocess
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from operator import attrgetter
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -29,6 +30,7 @@ _NAMED: Final = 3
 
 #: The inode, size and times of a file or folder: while they stay, so does its content.
 Stamp = tuple[int, ...]
+_make_stamp: Final = attrgetter("st_ino", "st_size", "st_mtime_ns", "st_ctime_ns")
 
 
 class Entry(NamedTuple):
@@ -45,14 +47,26 @@ FOLDER: Final = Entry(stat.S_IFDIR | 0o755)
 
 
 class Listing(NamedTuple):
-    """The entries by their absolute paths, and the stamps of all paths whose change may change them."""
+    """The entries of a project, and all paths whose change may change them.
+
+    Attributes:
+        entries: By their absolute paths.
+        stamps: Those of the paths that exist.
+        absent: The others.
+    """
 
     entries: dict[str, Entry]
-    stamps: dict[str, Stamp]
+    stamps: dict[bytes, Stamp]
+    absent: list[str]
 
     def is_outdated(self) -> bool:
         """Return whether anything has changed since it was made; that is much quicker than a new listing."""
-        return [*map(_read_stamp, self.stamps)] != [*self.stamps.values()]
+        try:
+            if [*map(_make_stamp, map(os.lstat, self.stamps))] != [*self.stamps.values()]:
+                return True
+        except OSError:
+            return True
+        return any(map(os.path.lexists, self.absent))
 
 
 def list_project(places: Places, modules: Mapping[str, Sequence[Path]], covered: Collection[str]) -> Listing:
@@ -151,7 +165,8 @@ class _Lister:
             if places.repository and is_within(folder, places.repository):
                 self._watch_folder(folder)
         kept = {path: one for path, one in entries.items() if not one.leads_to or one.leads_to in entries}
-        return Listing(kept, self._stamps)
+        stamps = {os.fsencode(path): stamp for path, stamp in self._stamps.items() if stamp}
+        return Listing(kept, stamps, [path for path, stamp in self._stamps.items() if not stamp])
 
     def _follow(self, path: str) -> str:
         """Add the links on the way to a path, and return its real path."""
@@ -281,10 +296,6 @@ def _make_refusal(places: Places, size: str, culprits: str) -> SwarmletError:
 def _is_shown(path: str) -> bool:
     """Return false for a hidden file, and for a virtual environment."""
     return os.path.basename(path)[0] != "." and not os.path.exists(os.path.join(path, "pyvenv.cfg"))
-
-
-def _make_stamp(status: os.stat_result) -> Stamp:
-    return status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
 
 
 def _read_stamp(path: str) -> Stamp:

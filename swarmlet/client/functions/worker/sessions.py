@@ -79,9 +79,10 @@ class _Process:
             return wire.receive(self._line)[1].decode().split()
         return os.waitstatus_to_exitcode(os.waitpid(self._pid, 0)[1])
 
-    def end(self) -> None:
+    def kill(self) -> int:
+        """Kill it, and return its id. It takes milliseconds to end, which the next session need not wait."""
         os.kill(self._pid, signal.SIGKILL)
-        os.waitpid(self._pid, 0)
+        return self._pid
 
 
 def serve(tree: project.Tree, connection: socket.socket) -> None:
@@ -99,14 +100,16 @@ def serve(tree: project.Tree, connection: socket.socket) -> None:
             pieces.change(kind, body)
             continue
         request: Request = json.loads(body)
-        for number in processes.keys() - {request["number"], *request["others"]}:
-            processes.pop(number).end()
+        unwanted = processes.keys() - {request["number"], *request["others"]}
+        killed = [processes.pop(number).kill() for number in unwanted]
         if request["number"] not in processes:
             zone, file = request["surroundings"]["time_zone"], request["surroundings"]["zone_file"]
             surroundings.use_zone(zone, bytes.fromhex(file))  # first, since libraries read it at their import
             _import(libraries)
             processes[request["number"]] = _Process(lambda line: _work(line, stream, pieces, request, tree))  # noqa: B023
         outcome = processes[request["number"]].turn()
+        for pid in killed:
+            os.waitpid(pid, 0)
         if isinstance(outcome, int):
             wire.send(stream, Kind.DIED, [str(outcome).encode()])
             return
