@@ -244,8 +244,9 @@ class SwarmCluster(Cluster):
         if self._owns_api:
             self._api.close()
 
-    def _send_changes(self) -> None:
+    def _send_changes(self, client: Any) -> None:
         """Bring the workers' project up to date; inside Dask's event loop that cannot be waited for."""
+        self._project.begin_round(client.futures)
         if self.status == Status.running and not self.asynchronous and self._project.look():
             self.sync(self._project.send, self.scheduler_comm)
 
@@ -322,7 +323,7 @@ def _send_changes_before_tasks() -> None:
     @functools.wraps(submit)
     def submit_later(client: Any, *arguments: Any, **options: Any) -> Any:
         if isinstance(client.cluster, SwarmCluster):
-            client.cluster._send_changes()  # noqa: SLF001 - of this module
+            client.cluster._send_changes(client)  # noqa: SLF001 - of this module
         return submit(client, *arguments, **options)
 
     Client._graph_to_futures = submit_later  # noqa: SLF001

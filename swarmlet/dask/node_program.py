@@ -32,10 +32,10 @@ from fsspec.implementations.local import LocalFileSystem
 from tornado.iostream import IOStream
 
 if TYPE_CHECKING or __package__:
-    from swarmlet.client.functions.worker import imported, outputs, project, surroundings, watch
+    from swarmlet.client.functions.worker import imported, outputs, project, surroundings, watch, wire
 else:
     sys.path.append(os.path.abspath("_swarmlet_worker.zip"))  # noqa: PTH100 - text
-    from _swarmlet_worker import imported, outputs, project, surroundings, watch
+    from _swarmlet_worker import imported, outputs, project, surroundings, watch, wire
 
 #: The variables with the certificate and its key; the cluster stores variables encrypted.
 CERTIFICATE: Final = "TLS_CERTIFICATE_OF_DASK"
@@ -253,7 +253,7 @@ def _add_advice() -> None:
 
     def error_message(failure: BaseException, *args: Any, **kwargs: Any) -> Any:
         if advice := watch.advice_for(failure):
-            failure.add_note(f"next: {advice}")
+            failure.add_note(f"next: {advice}, in a new SwarmCluster")
         return describe(failure, *args, **kwargs)
 
     distributed.worker.error_message = error_message
@@ -288,7 +288,16 @@ async def _run_scheduler(settings: Settings, tree: project.Tree, _layout: Layout
 async def _run_worker(settings: Settings, tree: project.Tree, layout: Layout, **listening: Any) -> None:
     published = address_of(settings.hosts[0], settings.port)
     _add_advice()
-    misses, values = watch.Watch(tree), imported.Imported({}, layout.own_modules)
+    written, values = outputs.Outputs(tree), imported.Imported({}, layout.own_modules)
+    misses, open_file = watch.Watch(tree, written), fsspec.core.OpenFile.__enter__
+
+    def open_and_mark(file: Any) -> Any:
+        """Let Dask's writers append: they have decided on the client what comes first, such as a header."""
+        if "a" in file.mode and isinstance(file.fs, LocalFileSystem):
+            written.mark_appending(file.fs._strip_protocol(file.path), wire.ADDED)  # noqa: SLF001 - documented
+        return open_file(file)
+
+    fsspec.core.OpenFile.__enter__ = open_and_mark
 
     class Worker(distributed.Worker):
         address = published  # shuffles and actors give this to others, whatever ``contact_address`` is
@@ -318,7 +327,7 @@ async def _run_worker(settings: Settings, tree: project.Tree, layout: Layout, **
                     self.difference, why = await getattr(self.scheduler, _REPORT)(**fields)
                 return self.difference or why
 
-    Worker.tree, Worker.outputs = tree, outputs.Outputs(tree)
+    Worker.tree, Worker.outputs = tree, written
     worker = Worker(
         address_of(settings.hosts[0], settings.scheduler_port),
         name=settings.name,

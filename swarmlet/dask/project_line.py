@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import time
+from collections.abc import Mapping
 from typing import Any
 
 from swarmlet.client.environment.imports import Loaded
@@ -43,6 +44,11 @@ class ProjectLine:
                 self._project.refresh(time.monotonic())
                 self._folders = self._outputs.list_folders()
         return self._sent != (self._project.version, self._folders)
+
+    def begin_round(self, futures: Mapping[Any, Any]) -> None:
+        """Let new tasks replace the outputs of earlier ones, if a client's ``futures`` have all ended."""
+        if self._outputs.has_arrivals and all(one.status != "pending" for one in [*futures.values()]):
+            self._outputs.forget()
 
     async def send(self, scheduler: Any) -> None:
         """Return once the scheduler and the workers have all changes."""

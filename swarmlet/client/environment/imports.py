@@ -174,6 +174,12 @@ def in_source(file: Path) -> Iterator[str]:
     return (named.name for named in _statements(file, "", with_plugins=True))
 
 
+def list_imported_words(file: Path) -> set[str]:
+    """Return each part of the names that a module may import, wherever it lies in its package."""
+    named = _statements(file, ".".join(file.parent.parts[1:]), with_plugins=False)
+    return {word for one in named for word in one.name.split(".")}
+
+
 def _spec_of(name: str) -> object:
     return getattr(sys.modules.get(name), "__spec__", None)
 

@@ -62,7 +62,7 @@ class Places(NamedTuple):
             folder = os.path.realpath(output)
             if held := next((one for one in own if one and is_within(os.path.realpath(one), folder)), ""):
                 raise usage_error(
-                    f"{output} cannot be an output, because nodes could overwrite {held}",
+                    f"{output} cannot be an output, because nodes could overwrite {held}, which they get",
                     'write into a folder of its own, as in  outputs=["results"]',
                 )
 

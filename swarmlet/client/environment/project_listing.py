@@ -14,6 +14,7 @@ from operator import attrgetter
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from swarmlet.client.environment import imports
 from swarmlet.client.environment.places import Places, find_repository, is_within, list_folders_above
 from swarmlet.client.folder_archive import LEFT_OUT
 from swarmlet.errors import Code, SwarmletError, error, usage_error
@@ -89,6 +90,7 @@ def list_project(places: Places, modules: Mapping[str, Sequence[Path]], covered:
         for name, paths in modules.items():
             for place in paths:
                 lister.add_module(name, os.path.normpath(place))
+        lister.drop_unimported(named)
         _refuse_large({path: one for path, one in lister.entries.items() if path not in named}, places)
         return lister.finish()
     except OSError as failure:
@@ -113,6 +115,8 @@ class _Lister:
         self.entries: dict[str, Entry] = {}
         self._stamps: dict[str, Stamp] = {}
         self._in_git: dict[str, set[str]] = {}
+        #: The modules inside packages that Git ignores.
+        self._ignored = set[str]()
 
     def add_named(self, path: str) -> None:
         """Add a path of ``files`` whole; of a folder that has the program, only what is not private."""
@@ -147,10 +151,23 @@ class _Lister:
         def is_wanted(one: str) -> bool:
             if one.endswith(_COMPILED):
                 return name != "swarmlet"  # the client needs no native part
-            is_data = has_ignored and is_within(one, real) and not (one.endswith(".py") or os.path.isdir(one))
-            return _is_shown(one) and (one in listed or not is_data)
+            is_ignored = has_ignored and one not in listed and is_within(one, real) and not os.path.isdir(one)
+            self._ignored.update([one] if is_ignored and one.endswith(".py") else [])
+            return _is_shown(one) and (one in self._ignored or not is_ignored)
 
         self._add_tree(real, is_wanted, has_empty_folders=False)
+
+    def drop_unimported(self, named: Collection[str]) -> None:
+        """Drop the ignored modules that nothing imports, such as local settings, unless they are named."""
+        unused = {path for path in self._ignored if path in self.entries and path not in named}
+        words = {word for name in imports.loaded_own() for word in name.split(".")} if unused else set()
+        used = {path for path in self.entries if path.endswith(".py")} - unused
+        while unused and used:
+            words.update(*(imports.list_imported_words(Path(path)) for path in used))
+            used = {one for one in unused if Path(one.removesuffix("__init__.py")).stem in words}
+            unused -= used
+        for path in unused:
+            del self.entries[path]
 
     def finish(self) -> Listing:
         """Return the listing, with the folders that hold its entries, and without links that lead nowhere."""

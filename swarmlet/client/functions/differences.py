@@ -97,6 +97,7 @@ class Differences:
             detail = f"your code read the environment variable {name}, which is set only on this machine"
             hint = f'pass  env={{"{name}": ...}},  or use  secret_env='
             return error(Code.NODES_DIFFER, detail=detail, hint=hint) if name in os.environ else None
+        name = os.path.expanduser(name)  # noqa: PTH111 - text
         is_in_tree = kind in {watch.PATH, watch.PATTERN}
         is_pattern = kind in {watch.PATTERN, watch.OUTER_PATTERN}
         for path in islice(_list_matches(name), _MOST_MATCHES) if is_pattern else (name,):

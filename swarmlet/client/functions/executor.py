@@ -50,6 +50,7 @@ class SwarmExecutor(futures.Executor):
         """
         with self._lock, python_errors():
             self._refuse_shut_down()
+            self._begin_round()
             notes = self._submitter.session.notes
             function = function_of(fn, notes)
             return self._queue(function, arguments_of(_subject(function), args, kwargs, notes))
@@ -81,8 +82,7 @@ class SwarmExecutor(futures.Executor):
         until, rows = None if timeout is None else time.monotonic() + timeout, zip(*iterables, strict=False)
         with python_errors():
             function = function_of(fn, self._submitter.session.notes)
-        if not self._open:
-            self._submitter.session.outputs.forget()
+        self._begin_round()
         submitted = map(
             partial(self._submit_rows, function), iter(lambda: [*itertools.islice(rows, chunksize)], [])
         )
@@ -92,6 +92,11 @@ class SwarmExecutor(futures.Executor):
         with self._lock, python_errors():
             self._refuse_shut_down()
             return self._queue(function, rows_of(_subject(function), rows, self._submitter.session.notes))
+
+    def _begin_round(self) -> None:
+        """Let new calls replace the outputs of earlier ones, if those have all ended."""
+        if len(self._open) <= 1 and all(future.done() for future in self._open.copy()):
+            self._submitter.session.outputs.forget()
 
     def _refuse_shut_down(self) -> None:
         if self._is_shut_down:

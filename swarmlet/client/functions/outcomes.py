@@ -38,6 +38,7 @@ _INSTEAD: Final = {
     str(wire.TooLargeError()): _IN_PARTS,
     wire.OUT_OF_MEMORY: _IN_PARTS,
     wire.OUTPUTS_TOO_LARGE: _IN_PARTS,
+    wire.HAS_NODE_PATHS: "put relative paths into it, or return the paths in a list",
     wire.STILL_OPEN: "close the file before the function returns",
     wire.NOT_AWAITED: "pass a function that runs the coroutine, such as  lambda x: asyncio.run(FUNCTION(x))",
     wire.NOT_RUN: "return a list, or pass  lambda x: list(FUNCTION(x))",

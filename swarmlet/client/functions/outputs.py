@@ -6,6 +6,7 @@ import os
 import threading
 from collections.abc import Sequence
 from pathlib import Path, PurePath
+from typing import Final
 
 from swarmlet.client.environment.places import is_within
 from swarmlet.client.functions.worker import wire
@@ -13,6 +14,9 @@ from swarmlet.client.functions.worker.project import to_tree
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.model.digest import sha256
 from swarmlet.system import portable
+
+#: How a file of SQLite begins. It opens files itself, and always to go on with them.
+_DATABASE: Final = b"SQLite format 3\0"
 
 
 class Outputs:
@@ -34,6 +38,11 @@ class Outputs:
                 found[parent] = None
         return (*map(to_tree, found),)
 
+    @property
+    def has_arrivals(self) -> bool:
+        """Whether :meth:`forget` would change anything."""
+        return bool(self._arrived)
+
     def forget(self) -> None:
         """Let later calls replace the files that have arrived."""
         with self._lock:
@@ -44,16 +53,16 @@ class Outputs:
         try:
             with self._lock:
                 for name, data in zip(parts[::2], parts[1::2], strict=True):
-                    self._write(os.fsdecode(bytes(name)), data, subject)
+                    self._write(bytes(name[:1]), os.fsdecode(bytes(name[1:])), data, subject)
         except _ConflictError as conflict:
-            detail, hint = str(conflict), "let each call write files of its own, or return the data"
+            detail, hint = str(conflict), "let each call write new files of its own, or return the data"
         except (OSError, ValueError) as failure:
             detail, hint = str(failure), "check the folders in  outputs,  and the names of the files"
         else:
             return None
         return error(Code.RESULT_NOT_SENT, subject=subject, node=node, detail=detail, hint=hint)
 
-    def _write(self, name: str, data: wire.Bytes, subject: str) -> None:
+    def _write(self, mark: bytes, name: str, data: wire.Bytes, subject: str) -> None:
         path, is_folder = self._check(name), name.endswith(("/", os.sep))
         missing = [folder for folder in (*[path] * is_folder, *path.parents) if not folder.exists()]
         for folder in reversed(missing):
@@ -61,6 +70,12 @@ class Outputs:
         self._created.update(missing)
         if is_folder:
             return
+        if mark == wire.ADDED:
+            with path.open("ab") as file:
+                file.write(data)
+            return
+        if path.is_file() and (mark == wire.CONTINUED or data[: len(_DATABASE)] == _DATABASE):
+            raise _ConflictError(f"it added to {path}, but calls find that folder without files")
         digest = sha256(data).digest()
         earlier, writer = self._arrived.get(path, (digest, ""))
         if earlier != digest and path.exists():
@@ -86,4 +101,4 @@ class Outputs:
 
 
 class _ConflictError(Exception):
-    """Two calls have written different files at one path."""
+    """A file would replace one whose content counts too."""

@@ -180,7 +180,12 @@ print(client.submit(lambda: open("../data/t.csv").read()).result())
 for file in fsspec.open_files("../data/*.csv"):
     print(client.submit(lambda one: one.open().read(), file).result())
 numbers = dask.bag.from_sequence("ab", npartitions=2)
-numbers.to_textfiles("../out/*.txt")
+for step in (str.upper, str):
+    numbers.map(step).to_textfiles("../out/*.txt")
+def append(file):
+    with file as opened:
+        opened.write(b"c")
+client.submit(append, fsspec.open("../out/1.txt", "ab")).result()
 print(sorted(one.read_text() for one in pathlib.Path("../out").iterdir()))
 """
 
@@ -189,7 +194,7 @@ def test_tasks_read_the_project_as_it_is_now_and_write_its_outputs(run: Run, tmp
     write(tmp_path, WITH_A_PACKAGE | {"notebooks/empty": ""})
     for line in installed.pinned(["distributed"]):
         pack_installed(installed.name_of(line), tmp_path)
-    assert run(FROM_A_NOTEBOOK) == ["(['t.csv'], ['../data/t.csv'])", "2", "b'2'", "['a', 'b']"]
+    assert run(FROM_A_NOTEBOOK) == ["(['t.csv'], ['../data/t.csv'])", "2", "b'2'", "['a', 'bc']"]
 
 
 DIFFERENCES = """

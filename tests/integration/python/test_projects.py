@@ -82,10 +82,10 @@ def test_each_call_has_the_repository_as_it_is_then_on_the_same_workers(tmp_path
 
 
 WRITING = """
-import os, pathlib, tempfile
-def save(name, text="1"):
+import os, pathlib, sqlite3, tempfile
+def save(name, text="1", mode="w"):
     pathlib.Path(name).parent.mkdir(parents=True, exist_ok=True)
-    with open(name, "a") as file:
+    with open(name, mode) as file:
         file.write(text)
     return pathlib.Path(name).resolve()
 def append(text):
@@ -103,6 +103,15 @@ with tempfile.TemporaryDirectory() as folder:
 for name in ("new.csv", "data/n", ".cache/x"):
     attempt(mapped, save, [name], outputs=["out"], files=["data"])
 attempt(mapped, append, ["a", "b"], outputs=["out"])
+attempt(mapped, lambda name: save(name, mode="a"), ["out/other"], outputs=["out"])
+def insert(_):
+    (table := sqlite3.connect("out/runs.db")).execute("create table runs (n)")
+    table.close()
+for _ in range(2):
+    attempt(mapped, insert, [0], outputs=["out"])
+attempt(mapped, lambda _: os.getcwdb(), [0])
+with executor(outputs=["out"]) as pool:
+    assert [pool.submit(save, "out/again", text).result().read_text() for text in "ab"] == ["a", "b"]
 attempt(mapped, leave_open, [0], outputs=["out"])
 attempt(mapped, save, ["x"], outputs=["."])
 """
@@ -110,7 +119,10 @@ attempt(mapped, save, ["x"], outputs=["."])
 
 def test_outputs_start_afresh_and_come_back_and_any_other_write_fails(tmp_path: Path) -> None:
     printed, warned = on_nodes(tmp_path, WRITING, {"data/n": "1", "out/old": "old", "out/other": "stays"})
-    first, second, temporary, *refused, conflict, left_open, whole = printed.splitlines()
+    *lines, appended, _, inserted, with_path, left_open, whole = printed.splitlines()
+    first, second, temporary, *refused, conflict = lines
+    assert ("it added to" in appended, "it added to" in inserted) == (True, True)
+    assert "put relative paths into it" in with_path
     assert first == second == "[('out/figures/a', '1'), ('out/new/b', '1'), ('out/old', '1')]"
     assert (temporary, (tmp_path / "out/other").read_text(), warned) == ("['0.csv', '1.csv']", "stays", "")
     assert [("Permission denied" in line, "outputs=" in line) for line in refused] == [(True, True)] * 4

@@ -48,7 +48,10 @@ class _PathPickler(_Pickler):
 def returned(result: object, tree: Tree, *, is_json: bool) -> list[wire.Bytes]:
     """Return the frame of a result, or of the reason why it cannot be sent."""
     try:
-        return wire.frame(Kind.VALUE, _as_json(result, tree) if is_json else _pickled(result, tree))
+        encoded = _as_json(result, tree) if is_json else _pickled(result, tree)
+        if not any(encoded.find(tree.top.encode(form)) >= 0 for form in ("utf-8", "utf-32-le")):
+            return wire.frame(Kind.VALUE, encoded)
+        why = wire.HAS_NODE_PATHS
     except MemoryError:
         why = wire.OUT_OF_MEMORY
     except Exception as failure:  # noqa: BLE001 - objects pickle themselves
@@ -79,7 +82,7 @@ def raised(failure: BaseException, tree: Tree) -> list[wire.Bytes]:
     )
 
 
-def _pickled(value: object, tree: Tree) -> wire.Bytes:
+def _pickled(value: object, tree: Tree) -> bytearray:
     _Pickler(buffer := wire.BoundedBuffer()).dump(value)
     if buffer.find(tree.top.encode()) >= 0:
         _PathPickler(buffer := wire.BoundedBuffer(), tree).dump(value)

@@ -60,7 +60,8 @@ class Caller:
         self, stream: wire.Stream, pieces: Pieces, tree: Tree, imported: Imported, *, is_json: bool
     ) -> None:
         self._stream, self._pieces, self._tree = stream, pieces, tree
-        self._watch, self._imported, self._outputs = Watch(tree), imported, Outputs(tree)
+        self._imported, self._outputs = imported, Outputs(tree)
+        self._watch = Watch(tree, self._outputs)
         self._is_json = is_json
         self._function: Callable[..., object] | None = None
         self._pickled: Sequence[wire.Bytes] = ()

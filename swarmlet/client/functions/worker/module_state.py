@@ -35,7 +35,9 @@ def checksums(module: ModuleType) -> dict[str, str]:
 def _attributes(holder: object, prefix: str, package: str, depth: int) -> Iterator[tuple[str, object]]:
     """Yield the attributes of an object, and those of the package's own classes and objects among them."""
     with contextlib.suppress(Exception):  # an object without attributes
-        for name, value in [*vars(holder).items()]:
+        kinds = () if isinstance(holder, ModuleType) else getattr(holder, "__mro__", type(holder).__mro__)
+        values = {name: value for one in (*reversed(kinds), holder) for name, value in [*vars(one).items()]}
+        for name, value in values.items():
             if name.startswith("__") or ("cache" in name.lower() and issubclass(type(value), dict)):
                 continue
             yield f"{prefix}.{name}", value

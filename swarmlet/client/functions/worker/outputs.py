@@ -21,6 +21,12 @@ class Outputs:
         self._tree = tree
         self._folders: dict[str, None] = {}
         self._tops: list[str] = []
+        self._marks: dict[str, bytes] = {}
+
+    def mark_appending(self, file: object, mark: bytes = wire.CONTINUED) -> None:
+        """Note that a file is about to be created by appending; on the client it may have content."""
+        if self._tops and isinstance(file, str | bytes | os.PathLike) and not os.access(file, os.F_OK):
+            self._marks.setdefault(os.path.realpath(os.fsdecode(file)), mark)
 
     def allow(self, folders: Sequence[str]) -> None:
         """Let calls find these folders in the outputs; each precedes those that it holds."""
@@ -31,13 +37,14 @@ class Outputs:
 
     def clear(self) -> None:
         """Remove what an interrupted call or another session has left."""
+        self._marks.clear()
         for folder in self._folders:
             project.add_folder(folder)
             for place in {f"{folder}/{name}" for name in os.listdir(folder)} - self._folders.keys():
                 project.remove(place)
 
     def take(self) -> list[bytes]:
-        """Remove all new files and folders; return the client's path of each and its content in turn.
+        """Remove all new files and folders; return the marked path of each and its content in turn.
 
         The path of a folder ends with a slash.
 
@@ -53,13 +60,14 @@ class Outputs:
                     raise UnsentError(f"{self._tree.to_client(place)} {wire.STILL_OPEN}")
             if sum(os.path.getsize(place) for place in found) > wire.MOST_BYTES:
                 raise UnsentError(wire.OUTPUTS_TOO_LARGE)
-            return [
-                part for place in found for part in (os.fsencode(self._tree.to_client(place)), _read(place))
-            ]
+            return [part for place in found for part in (self._name(place), _read(place))]
         except OSError as failure:
             raise UnsentError(self._tree.to_client(str(failure))) from None
         finally:
             self.clear()
+
+    def _name(self, place: str) -> bytes:
+        return self._marks.get(place, wire.MADE) + os.fsencode(self._tree.to_client(place))
 
     def _list_new(self, folder: str) -> Iterator[str]:
         with contextlib.suppress(FileNotFoundError), os.scandir(folder) as entries:

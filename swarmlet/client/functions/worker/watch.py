@@ -14,6 +14,7 @@ import sys
 from collections.abc import Callable
 from typing import Any, Final
 
+from .outputs import Outputs
 from .project import Tree
 
 #: The kinds of findings: a variable that is not set, a value in one of the user's modules, and a path or a
@@ -43,8 +44,8 @@ class Watch:
     Outside the tree only the user's own code counts: libraries try many things there on purpose.
     """
 
-    def __init__(self, tree: Tree) -> None:
-        self._tree = tree
+    def __init__(self, tree: Tree, outputs: Outputs) -> None:
+        self._tree, self._outputs = tree, outputs
         self._seen = set[Finding]()
         self._findings: list[Finding] = []
         self._last: tuple[int, Finding] | None = None
@@ -78,7 +79,8 @@ class Watch:
         """Return the finding for a path or a pattern, if it counts; in the tree it has the first kind."""
         if (whole := os.path.abspath(path)).startswith(f"{self._tree.top}/"):
             return kinds[0], self._tree.to_client(whole), ""
-        return (kinds[1], whole, "") if is_own else None
+        home = os.path.dirname(self._tree.top)  # the workload's directory
+        return (kinds[1], whole.replace(f"{home}/", "~/", 1), "") if is_own else None
 
     def _watch_searches(self) -> None:
         """Wrap ``sys.audit``. A real audit hook would run for each ``id()``, which slows ``deepcopy``."""
@@ -104,10 +106,13 @@ class Watch:
 
         @functools.wraps(function)
         def watched(*arguments: Any, **options: Any) -> Any:
+            mode = options.get("mode", [*arguments, "r", "r"][1])
+            if "a" in str(mode):
+                self._outputs.mark_appending(options.get("file", [*arguments, 0][0]))
             try:
                 return function(*arguments, **options)
             except (FileNotFoundError, PermissionError) as failure:
-                caller, mode = self._find_caller(), options.get("mode", [*arguments, "r", "r"][1])
+                caller = self._find_caller()
                 if caller and counts(caller[0], mode) and not isinstance(failure.filename, int | None):
                     path = os.fsdecode(failure.filename)
                     if finding := self._describe(path, (PATH, OUTER_PATH), is_own=caller[1]):
@@ -157,7 +162,9 @@ def advice_for(failure: BaseException) -> str:
     """Return the next step after an exception that may come of the node's files."""
     if isinstance(failure, PermissionError):
         return 'the project is read-only on the nodes: list a folder to write into, as in  outputs=["out"]'
-    if isinstance(failure, FileNotFoundError):
+    if isinstance(failure, IsADirectoryError):
+        return "each path in  outputs  is a folder: write the file into one"
+    if isinstance(failure, FileNotFoundError) or (type(failure) is OSError and not failure.errno):
         return (
             "the nodes have the files that Git does not ignore: send others with  files=[...],  and list the"
             " folders to write into in  outputs=[...]"

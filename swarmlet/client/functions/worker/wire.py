@@ -29,6 +29,9 @@ KEY_VARIABLE: Final = "SWARM_WORKER_KEY"
 OUT_OF_MEMORY: Final = "out of memory"
 NOT_AWAITED: Final = "the function is async, and nothing has awaited it"
 NOT_RUN: Final = "it is a generator, which has not run"
+HAS_NODE_PATHS: Final = "it holds absolute paths of the node where they cannot be translated, as in a table"
+#: A mark before the path of an output: a new file, what Dask has appended, or what other code has.
+MADE, ADDED, CONTINUED = b"=", b"+", b"?"
 STILL_OPEN: Final = "is still open"
 OUTPUTS_TOO_LARGE: Final = "the files that it wrote have more than 1 GB"
 #: Bytes of the name of a piece.

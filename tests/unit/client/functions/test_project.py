@@ -6,12 +6,14 @@ import os
 import stat
 import subprocess
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 
 from swarmlet.client.environment import project_listing
 from swarmlet.client.environment.places import Places, ProjectPaths, find_places
 from swarmlet.client.functions.outputs import Outputs
+from swarmlet.client.functions.worker.module_state import checksums
 from swarmlet.errors import SwarmletError
 from tests.unit.client.functions.test_environment import write
 
@@ -48,8 +50,19 @@ def test_ignored_and_untracked_hidden_files_travel_only_if_they_are_named(shop: 
     assert list_sent(*named) == {*PUBLIC, *more}
 
 
-def test_an_imported_package_brings_its_ignored_code_but_no_ignored_data(shop: Path) -> None:
-    assert list_sent(modules={"shop": [shop / "shop"]}) == {*PUBLIC, "shop/_version.py"}
+def test_an_imported_package_brings_of_its_ignored_files_only_the_imported_modules(shop: Path) -> None:
+    modules = {"shop": [shop / "shop"]}
+    assert list_sent(modules=modules) == {*PUBLIC}
+    (shop / "shop/__init__.py").write_text("from ._version import NUMBER")
+    assert list_sent(modules=modules) == {*PUBLIC, "shop/_version.py"}
+
+
+def test_a_value_that_an_instance_takes_from_its_class_is_compared() -> None:
+    module = ModuleType("config")
+    exec("class Config:\n    rate = 1\nsettings = Config()", vars(module))  # noqa: S102 - a module of this test
+    before = checksums(module)
+    module.settings.rate = 5
+    assert before["config.settings.rate"] != checksums(module)["config.settings.rate"]
 
 
 def test_without_git_the_current_folder_comes_without_hidden_files(tmp_path: Path, monkeypatch) -> None:
@@ -82,7 +95,7 @@ def test_a_large_project_is_refused_with_a_way_that_works(shop: Path) -> None:
 def test_a_node_can_write_only_into_the_outputs(tmp_path: Path, name: str) -> None:
     (tmp_path / "out").mkdir()
     (tmp_path / "out/link").symlink_to(tmp_path)
-    refusal = Outputs([f"{tmp_path}/out"]).write([f"{tmp_path}/{name}".encode(), b"1"], "a call", "pi")
+    refusal = Outputs([f"{tmp_path}/out"]).write([f"={tmp_path}/{name}".encode(), b"1"], "a call", "pi")
     assert "is no path that a node may write" in refusal.what
     assert (os.listdir(tmp_path), os.listdir(tmp_path / "out")) == (["out"], ["link"])  # noqa: PTH208
 
