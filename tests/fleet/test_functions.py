@@ -285,6 +285,7 @@ def test_an_expression_of_pandas_never_sees_an_old_value_of_a_global(client: Cli
         with swarm.executor(1) as pool:
             pool.submit(lambda: frame.size + limit).result()
             limit = 50
-            print(pool.submit(lambda text: len(frame.query(text)), "a < @limit").result())
+            print(type(pool.submit(lambda text: len(frame.query(text)), "a < @limit").exception()).__name__)
+            print(pool.submit(lambda text: limit and len(frame.query(text)), "a < @limit").result())
     """
-    assert client.output(program) == "5\n50\n"
+    assert client.output(program) == "5\nUndefinedVariableError\n50\n"

@@ -62,7 +62,8 @@ def test_a_device_gets_deltas_and_downloads_no_layer_again(world: World, engine:
         assert device.update(device.push("web:4", make_version(4, library=3)))[0] < FEW
         assert device.update(device.push("web:5", make_version(5)))[0] < FEW
         assert device.hash_file("/library") == hash_bytes(make_library(5))
-        assert "whole layers" not in device.agent.output
+        whole = re.findall(r'whole layers of an image","image":"(.*?)","why":"(.*?)"', device.agent.output)
+        assert whole == [("web:1", "the engine has no earlier version under its name")]
         assert [*(device.data_dir / "content").iterdir()] == []
 
 

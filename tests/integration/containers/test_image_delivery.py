@@ -222,7 +222,8 @@ def test_a_delta_that_is_of_no_use_costs_only_the_whole_layer(  # noqa: PLR0917 
         specs.append(pushed(name, digest, len(files[digest])))
         images.append(read_image(content, digest, "linux/amd64"))
     maker = DeltaMaker(content, threading.Event())
-    (old,), (delta,) = maker.make(plan_comparison(images[0], images[1]))
+    made = maker.make(plan_comparison(images[0], images[1]))
+    (old,), (delta,) = made.old_layers, made.deltas
     if fault == "other bytes":
         delta = replace(maker.make(plan_comparison(images[0], images[2])).deltas[0], layer=delta.layer)
     elif fault == "cut off":
@@ -233,6 +234,7 @@ def test_a_delta_that_is_of_no_use_costs_only_the_whole_layer(  # noqa: PLR0917 
         monkeypatch.setattr(rebuilding, "measure_disks", lambda _: [Space("/", 0, 1)])
     with gone_at_the_end(engine, *specs):
         deliver(specs[0], kept)
+        caplog.clear()
         kept.offer = Offer(old=images[0].manifest, old_layers=(old,), deltas=(delta,))
         deliver(specs[1], kept)
         assert engine.inspect_image(image_of(specs[1]))["RootFS"]["Layers"] == [
