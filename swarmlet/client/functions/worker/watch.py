@@ -80,7 +80,8 @@ class Watch:
         if (whole := os.path.abspath(path)).startswith(f"{self._tree.top}/"):
             return kinds[0], self._tree.to_client(whole), ""
         home = os.path.dirname(self._tree.top)  # the workload's directory
-        return (kinds[1], whole.replace(f"{home}/", "~/", 1), "") if is_own else None
+        counts = is_own and whole not in sys.path  # a search for plugins opens the node's own folders too
+        return (kinds[1], whole.replace(f"{home}/", "~/", 1), "") if counts else None
 
     def _watch_searches(self) -> None:
         """Wrap ``sys.audit``. A real audit hook would run for each ``id()``, which slows ``deepcopy``."""
