@@ -1,4 +1,4 @@
-"""What the cluster knows about the tag of a workload's image, and what it tells while it fetches images."""
+"""What the cluster knows about the tag of an image, what it tells while it fetches, and the space for it."""
 
 # Annotations stay values here, as in ``spec.py``.
 from typing import Annotated, Final
@@ -73,3 +73,15 @@ class Finding(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     digest: _Digest
     is_new: bool = False
     before: _Digest = ""
+
+
+#: Bytes that stay free for the journal, and for other programs of the device.
+SPARE: Final = 64 * 1024 * 1024
+
+
+def count_delta_space(old_image: int, old_layers: int, new_layers: int) -> int:
+    """Return the bytes that applying deltas takes for a moment; all sizes are unpacked.
+
+    The export of the old image takes up to 1.5 times its size, and the old layers are copied from it.
+    """
+    return old_layers + max(old_image * 3 // 2, 2 * new_layers, SPARE)

@@ -15,7 +15,7 @@ from typing import NamedTuple, Protocol
 
 from swarmlet import _native
 from swarmlet.errors import Code, error
-from swarmlet.model.disk_space import SPARE
+from swarmlet.model.pulls import SPARE
 from swarmlet.workloads.limits import STORAGE_KEY, Limits
 
 #: Seconds for which an unused file is kept: the next version often needs most of them again.

@@ -21,8 +21,8 @@ import msgspec
 
 from swarmlet import _native, decoding
 from swarmlet.errors import Code, SwarmletError, error
-from swarmlet.model.disk_space import SPARE
 from swarmlet.model.outputs import keep_s, name_leftovers, place_of
+from swarmlet.model.pulls import SPARE
 from swarmlet.model.workload import Assignment
 from swarmlet.workloads.driver_protocol import Run, Settings, is_safe_name
 from swarmlet.workloads.persistence.contents import Contents

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from swarmlet.errors import Code, error
 from swarmlet.model.backup_layout import BEFORE_DEPLOY
-from swarmlet.model.disk_space import SPARE
 from swarmlet.model.fleets import AT_NODE
+from swarmlet.model.pulls import SPARE
 from swarmlet.model.sizes import amount
 from swarmlet.transfer import backup_folder
 from swarmlet.transfer.staging import unwritable

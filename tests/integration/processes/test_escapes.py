@@ -87,7 +87,7 @@ def test_a_process_stays_inside(device: Device) -> None:
 
 def test_a_python_program_stays_inside(device: Device, tmp_path: Path) -> None:
     (tmp_path / "out.py").write_text(SCRIPT)
-    found = device.tried("--file", str(device.program), "--python", str(tmp_path / "out.py"), "--")
+    found = device.tried("--file", f"{device.program}:escapes", "--python", str(tmp_path / "out.py"), "--")
     assert all_closed(found), found
 
 

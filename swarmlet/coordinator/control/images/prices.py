@@ -15,8 +15,8 @@ from swarmlet.coordinator.image_supply.supplier import Answer, Question
 from swarmlet.coordinator.state.cluster_state import ClusterState
 from swarmlet.coordinator.state.instances import list_members
 from swarmlet.model.deployment_view import Download, FetchLine
-from swarmlet.model.disk_space import SPARE, count_delta_space
 from swarmlet.model.oci import count_shared, short_name, untagged
+from swarmlet.model.pulls import SPARE, count_delta_space
 from swarmlet.model.sizes import amount
 from swarmlet.model.steps import all_images
 from swarmlet.model.workload import PUSHED_REPOSITORY, WorkloadSpec, image_of, pinned_image

@@ -11,7 +11,7 @@ from swarmlet import _native
 from swarmlet.errors import Code, SwarmletError, error
 from swarmlet.link.stream_messages import Delta, Layer, Offer
 from swarmlet.model.digest import sha256
-from swarmlet.model.disk_space import count_delta_space
+from swarmlet.model.pulls import count_delta_space
 from swarmlet.model.sizes import amount
 from swarmlet.system.directories import measure_disks
 from swarmlet.workloads.containers.engine import Engine

@@ -12,6 +12,7 @@ import os
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
 from typing import Final, NamedTuple
+from weakref import WeakSet
 
 from swarmlet.errors import SwarmletError
 
@@ -51,6 +52,7 @@ class Registry:
         self.failure: SwarmletError | None = None
         #: Set with that: an engine would ask again for a minute.
         self.failed = asyncio.Event()
+        self._connections = WeakSet[asyncio.WriteTransport]()
 
     @contextlib.asynccontextmanager
     async def open(self) -> AsyncIterator[str]:
@@ -60,8 +62,12 @@ class Registry:
             yield f"127.0.0.1:{server.sockets[0].getsockname()[1]}/{self._path}"
         finally:
             server.close()
+            for connection in [*self._connections]:  # an engine may go on with a pull that has failed
+                if connection.get_write_buffer_size() or not connection.is_closing():
+                    connection.abort()
 
     async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._connections.add(writer.transport)
         with contextlib.suppress(
             OSError, TimeoutError, asyncio.IncompleteReadError, asyncio.LimitOverrunError
         ):

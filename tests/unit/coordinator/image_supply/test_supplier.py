@@ -17,8 +17,8 @@ from swarmlet.coordinator.image_supply import registry_client, supplier
 from swarmlet.coordinator.image_supply.stored_images import choose_entry, read_image
 from swarmlet.coordinator.image_supply.supplier import Question, Supplier
 from swarmlet.link import deltas
-from swarmlet.model.disk_space import SPARE
 from swarmlet.model.oci import Part, Platform
+from swarmlet.model.pulls import SPARE
 from tests.fakes.tls_registry import TlsRegistry, hash_bytes, make_image, make_layer
 
 AMD64 = "linux/amd64"
