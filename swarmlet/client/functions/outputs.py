@@ -71,7 +71,7 @@ class Outputs:
         if is_folder:
             return
         if mark == wire.ADDED:
-            with path.open("ab") as file:
+            with self._check(os.path.realpath(path)).open("ab") as file:  # opening follows a link
                 file.write(data)
             return
         if path.is_file() and (mark == wire.CONTINUED or data[: len(_DATABASE)] == _DATABASE):

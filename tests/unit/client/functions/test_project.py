@@ -100,6 +100,16 @@ def test_a_node_can_write_only_into_the_outputs(tmp_path: Path, name: str) -> No
     assert (os.listdir(tmp_path), os.listdir(tmp_path / "out")) == (["out"], ["link"])  # noqa: PTH208
 
 
+def test_a_node_cannot_append_through_a_link_that_leaves_the_outputs(tmp_path: Path) -> None:
+    write(tmp_path, {"main.py": "own", "out/log": "1"})
+    (tmp_path / "out/link").symlink_to("../main.py")
+    outputs = Outputs([f"{tmp_path}/out"])
+    assert outputs.write([f"+{tmp_path}/out/log".encode(), b"2"], "a call", "pi") is None
+    refusal = outputs.write([f"+{tmp_path}/out/link".encode(), b"2"], "a call", "pi")
+    assert "is no path that a node may write" in refusal.what
+    assert [(tmp_path / name).read_text() for name in ("main.py", "out/log")] == ["own", "12"]
+
+
 @pytest.mark.parametrize(
     ("start", "text", "is_path"),
     [
