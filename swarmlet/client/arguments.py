@@ -98,8 +98,9 @@ _RULES: Final[dict[str, _Rule]] = {
     "function": (callable, "a function"),
     "initializer": (callable, "a function without arguments"),
     "inputs": (_is_iterable, "a list or another iterable"),
-    **dict.fromkeys(("ordered", "progress", "return_exceptions"), (_of(bool, int), "True or False")),
-    "repeat_slow": (_of(bool, int), "True or False"),
+    **dict.fromkeys(
+        ("ordered", "progress", "repeat_slow", "return_exceptions"), (_of(bool, int), "True or False")
+    ),
     "requirements": (_one_or_list_of(_is_path, _is_path), "a list of packages, or a requirements file"),
     "results": (lambda value: value in ("pickle", "json"), '"pickle" or "json"'),
     "retries": (lambda value: _of(int)(value) and value >= 0, "a whole number, 0 or more"),

@@ -123,7 +123,7 @@ def worker_request(
     )
     environment = _environment(requirements, reporter, bokeh=bokeh)
     project = Project(places, environment.own, list_targets(request))
-    differences = Differences(ProjectPaths(places), environment.own.keys() - {"swarmlet"})
+    differences = Differences(ProjectPaths(places), environment.own)
     files = (*environment.files, *project.archive(), _describe_layout(project, environment, differences))
     return Start(prepare(api, request, environment._replace(files=files), reporter), project, differences)
 

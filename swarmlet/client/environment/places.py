@@ -101,7 +101,7 @@ def split_files(files: Any) -> tuple[list[str], Any]:
 def list_import_folders() -> list[str]:
     """Return the folders from which this program imports its own modules."""
     folders = (os.path.abspath(one) for one in sys.path if isinstance(one, str))
-    standard = os.path.dirname(os.__file__).removesuffix("lib-dynload")
+    standard = os.path.dirname(os.__file__)
     return [
         one
         for one in folders
@@ -119,14 +119,14 @@ class ProjectPaths:
     def __init__(self, places: Places) -> None:
         own = {places.start, os.path.dirname(places.script), places.repository, *places.named}
         roots = {one for one in (*own, *list_import_folders()) if os.path.dirname(one) != one}
-        self._temporary = os.path.normpath(os.environ.get("TMPDIR") or os.environ.get("TEMP") or "/tmp")  # noqa: S108 - only compared
+        temporary = os.path.normpath(os.environ.get("TMPDIR") or os.environ.get("TEMP") or "/tmp")  # noqa: S108 - only compared
         #: A text such as ``/app/login`` is more likely no path, so below these it has to name what exists.
-        self._shallow = {one for one in roots if one.count(os.sep) == 1} | {self._temporary}
+        self._shallow = {one for one in roots if one.count(os.sep) == 1} | {temporary}
         self._deep = (roots - self._shallow) | {*places.outputs}
         above = {
             folder for one in self._deep for folder in list_folders_above(one) if folder.count(os.sep) > 1
         }
-        self._whole = (above | roots) - {self._temporary}
+        self._whole = (above | roots) - {temporary}
         self._beginnings = (*{os.sep.join(one.split(os.sep)[:2]) for one in self._shallow | self._deep},)  # noqa: PTH206 - text
         self.beginnings = (*(one.encode(errors="surrogatepass") for one in self._beginnings),)
 

@@ -14,12 +14,11 @@ from pathlib import Path
 from typing import Final
 
 from swarmlet.client.environment.places import Places, is_within
-from swarmlet.client.environment.project_listing import Entry, Listing, list_project
+from swarmlet.client.environment.project_listing import Entry, Listing, describe_unreadable, list_project
 from swarmlet.client.folder_archive import FolderEntry
 from swarmlet.client.functions.worker import project as on_node
 from swarmlet.client.functions.worker.project import Change, Form, to_tree
 from swarmlet.client.uploads import Local, from_entries
-from swarmlet.errors import usage_error
 from swarmlet.model.workload_requests import SubmitRequest
 
 #: Bytes of changes that travel together.
@@ -84,8 +83,7 @@ class Project:
         self._changed: dict[str, int] = dict.fromkeys(self._listing.entries, 1)
 
     def _list(self) -> Listing:
-        covered = [str(Path(self.places.start, target)) for target in self.targets]
-        listing = list_project(self.places, self._modules, covered)
+        listing = list_project(self.places, self._modules, self.targets)
         newest_s = max((max(stamp[2:]) for stamp in listing.stamps.values()), default=0) / 1e9
         if 0 < (left_s := newest_s + _TICK_S - time.time()) <= _TICK_S:
             time.sleep(left_s)  # so the next change gets another stamp
@@ -166,8 +164,7 @@ def _read(path: str, entry: Entry, *, is_archived: bool) -> Iterator[Change]:
     except FileNotFoundError:
         yield Change(place, Form.GONE)
     except OSError as failure:
-        detail = f"{path}: {(failure.strerror or '').lower()}"
-        raise usage_error(detail, "make it readable, or let Git ignore it") from failure
+        raise describe_unreadable(path, failure) from failure
 
 
 def _pack(changes: Iterable[Change]) -> Iterator[bytes]:

@@ -70,18 +70,18 @@ class Listing(NamedTuple):
         return any(map(os.path.lexists, self.absent))
 
 
-def list_project(places: Places, modules: Mapping[str, Sequence[Path]], covered: Collection[str]) -> Listing:
+def list_project(places: Places, modules: Mapping[str, Sequence[Path]], targets: Collection[str]) -> Listing:
     """Return the listing of a project.
 
     Args:
         places: Where the program is.
         modules: The paths of its own top-level modules.
-        covered: Absolute paths at which a node has something else, such as a volume.
+        targets: Paths below the working folder at which a node has something else, such as a volume.
 
     Raises:
         SwarmletError: ``SWL-595``: it is too large. ``SWL-400``: Git fails, or a folder cannot be read.
     """
-    lister = _Lister(places, covered)
+    lister = _Lister(places, [str(Path(places.start, target)) for target in targets])
     try:
         for path in places.named:
             lister.add_named(path)
@@ -94,10 +94,13 @@ def list_project(places: Places, modules: Mapping[str, Sequence[Path]], covered:
         _refuse_large({path: one for path, one in lister.entries.items() if path not in named}, places)
         return lister.finish()
     except OSError as failure:
-        raise usage_error(
-            f"{failure.filename}: {(failure.strerror or '').lower()}",
-            "make it readable, or let Git ignore it",
-        ) from failure
+        raise describe_unreadable(failure.filename, failure) from failure
+
+
+def describe_unreadable(path: str, failure: OSError) -> SwarmletError:
+    """Return the error for a file or folder of the project that cannot be read."""
+    detail = f"{path}: {(failure.strerror or '').lower()}"
+    return usage_error(detail, "make it readable, or let Git ignore it")
 
 
 class _Lister:

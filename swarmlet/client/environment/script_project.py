@@ -35,7 +35,7 @@ def with_project(
     outputs, targets = [*(request.outputs or ())], list_targets(request)
     places = find_places(script, named, outputs)
     whole = places._replace(named=(*places.named, places.script))
-    entries = list_project(whole, needs.own, [str(Path(places.start, one)) for one in targets]).entries
+    entries = list_project(whole, needs.own, targets).entries
     for output in places.outputs:  # a script may count on the folders there, and may write a file
         if entries.get(os.path.realpath(output)) == FOLDER:
             del entries[os.path.realpath(output)]

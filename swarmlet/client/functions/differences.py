@@ -51,7 +51,8 @@ class Differences:
     """
 
     def __init__(self, paths: ProjectPaths, packages: Collection[str]) -> None:
-        """Note the values in the imported modules of some own ``packages``."""
+        """Note the values in the imported modules of some own ``packages``, except those of the client."""
+        packages = {*packages} - {"swarmlet"}
         loaded = [*sys.modules.items()] if packages else []
         self.modules = {
             name: one

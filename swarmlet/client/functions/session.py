@@ -53,10 +53,7 @@ class Session:
     def renew(self, environment: Environment) -> Session:
         """Return a session that goes on in new processes, which import the own modules of an environment."""
         new, self.is_open = copy.copy(self), False
-        new.number, new.differences = (
-            next(_NUMBERS),
-            Differences(self.notes.paths, environment.own.keys() - {"swarmlet"}),
-        )
+        new.number, new.differences = next(_NUMBERS), Differences(self.notes.paths, environment.own)
         new.surroundings = self.surroundings | {
             "import_folders": [*map(to_tree, environment.list_import_folders())],
             "own_names": [*environment.own],
